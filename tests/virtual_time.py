@@ -11,6 +11,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self.passed = 0.0
+        self.waited_for_cpu = 0.0
         super().__init__(_Jumping(self))
 
     def time(self) -> float:
@@ -40,6 +41,9 @@ class VirtualClock:
 
     def late(self) -> float:
         return self.jump
+
+    def held_up(self) -> float:
+        return self.late()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(max(seconds, 0.0))

@@ -8,7 +8,16 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding
 from etcdscope.model.reading import Failure, Histogram, TargetHealth, Value
-from etcdscope.model.signal import ALARMS, DB_BYTES, GRPC_HANDLED, QUOTA_BYTES, Signal
+from etcdscope.model.signal import (
+    ALARMS,
+    DB_BYTES,
+    GRPC_HANDLED,
+    LOOP_LAG,
+    QUOTA_BYTES,
+    RAFT_STATUS_SECONDS,
+    STATUS_SECONDS,
+    Signal,
+)
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.series import Columns, Point, Series
 from etcdscope.model.timeseries.window import Window
@@ -145,6 +154,13 @@ def _series(seen: Seen, every: float) -> Series:
         count = len(seen)
         return tuple(Point(newest - (count - 1 - i) * every, v) for i, v in enumerate(seen))
     return (Point(NOW - 0.1, seen),)
+
+
+def timed_late(seconds: float) -> Signals:
+    """Return a member whose answers from memory took between nothing and so long."""
+    signals = STATUS_SECONDS, RAFT_STATUS_SECONDS
+    widths = {signal.name: [seconds] * 6 for signal in signals}
+    return {LOOP_LAG: widths, **{signal: [0.0] * 6 for signal in signals}}
 
 
 def counted(**seconds: float) -> Histogram:

@@ -385,18 +385,17 @@ def test_unusual_number_does_not_wait_for_the_next_scrape(
 
 
 def test_late_agent_blames_nobody() -> None:
-    """Its answers wait in the sockets while it stands still, and its timeouts fire first."""
+    """Its answers wait in the sockets while it stands still, and their deadlines pass."""
     status = Fake(takes=0.5, members={M1: "a1"})
     watching = Watch(status)
+    stalled = [0.0]
+    watching.clock.late = lambda: stalled[0]
 
     def stall() -> None:
-        watching.clock.jump += 30.0
-        status.fails = Failure.TIMEOUT
+        asyncio.get_running_loop().passed += 30.0
+        stalled[0] += 30.0
 
-    def go_on() -> None:
-        status.fails = None
-
-    _run(watching, (20.2, stall), (20.6, go_on), (30.0, None))
+    _run(watching, (20.2, stall), (60.0, None))
 
     assert {r.failure for r in watching.readings(SourceName.STATUS)} == {None}
     assert not [e for e in watching.effects if e.incident and e.incident.subject.kind != "self"]

@@ -54,6 +54,9 @@ class Still:
     def late(self) -> float:
         return 0.0
 
+    def held_up(self) -> float:
+        return 0.0
+
     async def sleep(self, seconds: float) -> None:
         self.slept.append(seconds)
         self.at += seconds

@@ -3,43 +3,33 @@
 import pytest
 from tests.detect.windows import NOW
 
+from etcdscope.detect.facts.agent_lag import upper_ends
 from etcdscope.model.reading import Failure, Observation, Reading
-from etcdscope.model.signal import (
-    LINEARIZABLE_OK,
-    LINEARIZABLE_SECONDS,
-    PORT_STATE,
-    RAFT_LEAD,
-)
+from etcdscope.model.signal import LINEARIZABLE_OK, LINEARIZABLE_SECONDS, SERIALIZABLE_SECONDS
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring.own_lag import without_own_delay
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
+from etcdscope.monitoring.own_lag import with_ranges
 
-LEADS = Observation(RAFT_LEAD, "a1")
-SLOW = Observation(LINEARIZABLE_SECONDS, 0.7)
-HANGS = Observation(LINEARIZABLE_OK, 0.0)
-SILENT = Observation(PORT_STATE, "silent", "client")
-CLOSED = Observation(PORT_STATE, "refused", "client")
-
-
-@pytest.mark.parametrize(
-    ("late", "kept"),
-    [
-        pytest.param(0.05, (LEADS, SLOW, HANGS, SILENT, CLOSED), id="on time"),
-        pytest.param(0.2, (LEADS, HANGS, SILENT, CLOSED), id="a little late"),
-        pytest.param(0.5, (LEADS, CLOSED), id="late"),
-    ],
-)
-def test_late_agent_keeps_what_needs_no_clock(late: float, kept: tuple[Observation, ...]) -> None:
-    seen = (LEADS, SLOW, HANGS, SILENT, CLOSED)
-    proven = without_own_delay(Reading(SourceName.PROBE, "m1", NOW, observations=seen), late)
-
-    assert proven
-    assert proven.observations == kept
+READS = (Observation(LINEARIZABLE_SECONDS, 0.7), Observation(SERIALIZABLE_SECONDS, 0.3))
+PROBE = Reading(SourceName.PROBE, "m1", NOW - 1, 0.7, "a1", READS)
 
 
-@pytest.mark.parametrize(("failure", "counts"), [(Failure.TIMEOUT, False), (Failure.REFUSED, True)])
-def test_timeout_of_a_late_agent_proves_nothing(failure: Failure, counts: bool) -> None:
-    failed = Reading.failed(SourceName.STATUS, "m1", NOW, failure)
+@pytest.mark.parametrize(("lag", "least"), [(0.05, 0.7), (0.2, 0.5), (5.0, 0.0)])
+def test_a_response_time_ranges_from_the_measured_one_less_the_lag_to_the_measured_one(lag, least):
+    window = slide(Window(), [with_ranges(PROBE, lag)], NOW)
 
-    assert without_own_delay(failed, 0.0) is failed
-    assert without_own_delay(failed, 0.2) == failed
-    assert bool(without_own_delay(failed, 0.5)) is counts
+    assert window.number("a1", LINEARIZABLE_SECONDS) == pytest.approx(least)
+    assert upper_ends(window, "a1", LINEARIZABLE_SECONDS, 5.0) == pytest.approx([0.7])
+    assert window.number("a1", SERIALIZABLE_SECONDS) == 0.3
+
+
+def test_the_reading_of_a_punctual_agent_is_not_copied():
+    assert with_ranges(PROBE, 0.01) is PROBE
+
+
+def test_a_late_agent_trusts_its_timeouts():
+    timed_out = (Observation(LINEARIZABLE_OK, 0.0),)
+    failed = Reading(SourceName.PROBE, "m1", NOW, 3.0, "a1", timed_out, Failure.TIMEOUT)
+
+    assert with_ranges(failed, 2.0) == failed

@@ -9,7 +9,6 @@ from tests.virtual_time import T0
 
 from etcdscope.model.finding import SELF, Severity
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring.guarded_poll import MAX_EXTENSION_SECONDS
 
 pytestmark = pytest.mark.replay
 
@@ -95,7 +94,7 @@ def test_silence_counts_while_peers_respond_to_the_same_late_agent(fault, cause)
     run = rationed("5s lag=0.8s", f"20.2s m3 {fault}", "50s end")
 
     assert [page[:2] for page in pages(run)] == [("opened", cause)]
-    assert pages(run)[0][2] - 20.2 < 10 + MAX_EXTENSION_SECONDS
+    assert pages(run)[0][2] - 20.2 < 13
 
 
 def test_a_member_that_exits_after_its_removal_is_known_as_removed_at_once():

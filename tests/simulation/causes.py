@@ -16,6 +16,7 @@ CAUSES = {
     Kind.STARVED: {"cpu-starved"},
     Kind.SLOW_LINK: {"link-slow"},
     Kind.LOSSY_LINK: {"link-lossy"},
+    Kind.SLOW_READS: {"read-index-slow", "clients-not-served"},
     Kind.CUT_LINK: {"link-one-way"},
     Kind.NO_QUORUM: {"quorum-lost", "leader-missing", "cluster-unreachable"},
     Kind.NEARLY_FULL: {"quota-near", "quota-forecast"},
@@ -64,7 +65,7 @@ ALIKE_IN_METRICS = {
 # The faults that can make a vital sign bad. The loss of any member may force an election.
 BAD_THROUGH = {
     "quorum": _MEMBER_LOST,
-    "voters": (*_MEMBER_LOST, *LINKS, Kind.SLOW_DISK, Kind.STARVED),
+    "voters": (*_MEMBER_LOST, *LINKS, Kind.SLOW_DISK, Kind.STARVED, Kind.SLOW_READS),
     "writes": (*_MEMBER_LOST, Kind.NOSPACE, Kind.REQUESTS_FAIL),
     "apiservers": (*_MEMBER_LOST, Kind.APISERVER_DOWN, Kind.APISERVER_CUT, Kind.UNDECRYPTABLE),
     "space": (Kind.NEARLY_FULL, Kind.NOSPACE),

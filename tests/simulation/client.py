@@ -16,6 +16,7 @@ from etcdscope.etcd.heartbeat import _REQUESTS, HeartbeatCall, OnReply
 from etcdscope.etcd.liveness import Disconnect
 from etcdscope.etcd.proto import Message, method
 from etcdscope.model.reading import Failure
+from etcdscope.net.deadline import Deadline
 
 REFUSAL_SECONDS = 0.001
 # The liveness connection's TCP keepalive gives up on a silent host after this time.
@@ -75,7 +76,7 @@ class SimConnection:
             or (name == "Range" and not fields.get("serializable"))
         )
         try:
-            async with asyncio.timeout(POLL_DEADLINE_SECONDS):
+            async with Deadline(POLL_DEADLINE_SECONDS):
                 m = await self.request(_SOURCES[name], linearizable=linearizable)
         except TimeoutError:
             raise self._error(Failure.TIMEOUT) from None

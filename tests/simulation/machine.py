@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 from tests.virtual_time import T0, VirtualLoop
 
+from etcdscope.runtime.cpu_time import CpuTime
 from etcdscope.runtime.threads import complete
 from etcdscope.store.worker import Worker
 
@@ -36,6 +37,7 @@ def virtual_machine(loop: VirtualLoop) -> Iterator[None]:
         "etcdscope.runtime.clock.time": SimpleNamespace(
             monotonic=loop.time, time=lambda: T0 + loop.time()
         ),
+        "etcdscope.runtime.clock.cpu_time": lambda: CpuTime(0.0, loop.waited_for_cpu),
         "etcdscope.sources.poll.perf_counter": loop.time,
         "etcdscope.sources.probe.perf_counter": loop.time,
         "etcdscope.sinks.queue.in_thread": in_thread,

@@ -35,13 +35,14 @@ HARD = (Kind.CRASHED, Kind.FROZEN, Kind.HOST_LOST, Kind.ISOLATED, Kind.HIDDEN, K
 # These show only while the cluster commits writes.
 NEED_WRITES = (Kind.HUNG_DISK, Kind.SLOW_DISK, Kind.SLOW_LINK, Kind.LOSSY_LINK, Kind.REQUESTS_FAIL)
 # A documented blind spot of `--prometheus`.
-NOT_IN_METRICS = (Kind.STARVED, Kind.SLOW_LINK, Kind.LOSSY_LINK)
+NOT_IN_METRICS = (Kind.STARVED, Kind.SLOW_LINK, Kind.LOSSY_LINK, Kind.SLOW_READS)
 NEVER_HEALTHY = (
     *HARD,
     *SPACE,
     Kind.HUNG_DISK,
     Kind.NEVER_STARTED,
     Kind.REQUESTS_FAIL,
+    Kind.SLOW_READS,
     Kind.UNOBSERVED,
     Kind.APISERVER_DOWN,
     Kind.APISERVER_CUT,
@@ -49,6 +50,8 @@ NEVER_HEALTHY = (
 )
 # Seconds in which the agent can observe a fault, until its page and until a verdict that shows it.
 HARD_PAGE_SECONDS, SOFT_PAGE_SECONDS, VERDICT_SECONDS = 15.0, 30.0, 8.0
+# It takes three reads to show that they are slow.
+SLOW_READS_VERDICT_SECONDS = 15.0
 # Prometheus' scrape timeout, and the agent's longest pause between two queries.
 PROMETHEUS_DELAY_SECONDS = 20.0
 CLOSE_SECONDS = 60.0
@@ -124,7 +127,9 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
     # A hidden member is a lacking source about its peers, until it has been scraped again.
     recently = at - _scrape_seconds(run), at
     hidden = any(one.overlaps(*recently) for one in run.truth.of(Kind.HIDDEN) if one != fault)
-    scraped, lacking = _is_scraped(run), hidden or _is_lacking(run, at)
+    # So is lag for small delays, which may prove a symptom before they prove its cause.
+    late = fault.kind not in HARD and run.truth.after_running(at - 1, 1) > at
+    scraped, lacking = _is_scraped(run), hidden or late or _is_lacking(run, at)
     causes = {one for kind in kinds for one in right_causes(kind, scraped=scraped, lacking=lacking)}
     exits = [one for one in run.truth.of(*ABSENT) if fault.members <= one.members]
     return causes if len(exits) > 1 else causes - {"member-restarting"}
@@ -234,7 +239,9 @@ def _during_faults(run: Run, verdicts: Sequence[Shown]) -> Iterator[tuple[Fault,
             continue
         polled = fault.kind in (*HARD, Kind.UNOBSERVED) and not (_is_scraped(run) or is_hidden)
         seconds = VERDICT_SECONDS if polled else _page_seconds(run, fault)
-        due = _after(run.truth.of(Kind.AGENT_PAUSED), fault.start, seconds)
+        if fault.kind is Kind.SLOW_READS:
+            seconds = SLOW_READS_VERDICT_SECONDS
+        due = _after(run, run.truth.of(Kind.AGENT_PAUSED), fault.start, seconds)
         if shown := next((one for one in verdicts if due < one.at < fault.end), None):
             yield fault, f"{shown.at:.0f}s {shown.verdict.sentence}"
 
@@ -258,6 +265,7 @@ def the_level_follows_the_service(run: Run) -> Iterator[tuple[str, str]]:
             VERDICT_SECONDS if polled else _page_seconds(run, replace(fault, kind=Kind.CRASHED))
         )
         blind = run.truth.of(Kind.AGENT_PAUSED, Kind.UNOBSERVED, Kind.HIDDEN)
+        seconds = run.truth.after_running(fault.start, seconds) - fault.start
         for shown in (one for one in run.shown if fault.start + seconds < one.at < fault.end):
             if not any(pause.overlaps(shown.at - seconds, shown.at) for pause in blind):
                 for kind, text in understatements(shown.verdict, fault):
@@ -441,14 +449,14 @@ def _due(run: Run, fault: Fault, seconds: float, lacks: Sequence[Fault] = ()) ->
         local = run.scenario.settings.get("beside")
         silent = run.truth.of(*ABSENT, Kind.HIDDEN)
         masks += [one for one in silent if local in one.member_names and one is not fault]
-    return _after([*masks, *lacks], fault.start, seconds)
+    return _after(run, [*masks, *lacks], fault.start, seconds)
 
 
-def _after(interruptions: Sequence[Fault], start: float, seconds: float) -> float:
+def _after(run: Run, interruptions: Sequence[Fault], start: float, seconds: float) -> float:
     for interruption in sorted(interruptions, key=lambda one: one.start):
-        if interruption.overlaps(start, start + seconds):
+        if interruption.overlaps(start, run.truth.after_running(start, seconds)):
             start = interruption.end
-    return start + seconds
+    return run.truth.after_running(start, seconds)
 
 
 def _is_paged(threads: Sequence[Thread], fault: Fault, start: float, end: float) -> bool:

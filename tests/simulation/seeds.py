@@ -4,6 +4,7 @@ import random
 from collections.abc import Callable
 
 from tests.simulation.kubernetes_seeds import with_kubernetes
+from tests.simulation.lag_seeds import with_lag
 from tests.simulation.pages import SHUTDOWN_GRACE_SECONDS
 from tests.simulation.scenario import Scenario, parse
 from tests.simulation.world import LOOPBACK_URL
@@ -260,7 +261,7 @@ LACKS = (
 
 
 def scenario_of(seed: int) -> Scenario:
-    return with_kubernetes(etcd_scenario_of(seed), seed)
+    return with_lag(with_kubernetes(etcd_scenario_of(seed), seed), seed)
 
 
 def etcd_scenario_of(seed: int) -> Scenario:

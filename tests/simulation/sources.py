@@ -20,14 +20,14 @@ from etcdscope.model.protocols import KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring.own_lag import without_own_delay
+from etcdscope.monitoring.own_lag import with_ranges
 from etcdscope.sources.host import HostSource
 from etcdscope.sources.pages import fetch_page
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.ports import PROBE_TIMEOUT_SECONDS, PortsSource
 
-# The lag of an agent that discards the durations of a poll, but trusts its timeouts.
-LATE_POLL_LAG_RATIO = 0.2
+# For so long the agent is held up during each poll of a member that is `polled-late`.
+LATE_POLL_SECONDS = 0.15
 
 
 def simulated(sources: Iterable[Source], world: World) -> list[Source]:
@@ -161,7 +161,7 @@ class WithOverrides:
             now = self._world.cluster.now
             observations = responses.with_overrides(m, self.name, reading.observations, now)
             reading = replace(reading, observations=observations)
-        return without_own_delay(reading, LATE_POLL_LAG_RATIO) if m.polled_late else reading
+        return with_ranges(reading, LATE_POLL_SECONDS) if m.polled_late else reading
 
     def leave(self, endpoint: str) -> None:
         if isinstance(self._source, KeepsConnections):

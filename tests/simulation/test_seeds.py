@@ -9,6 +9,7 @@ import pytest
 from tests.simulation.coverage import CANDIDATES, covered_by
 from tests.simulation.rules import violations
 from tests.simulation.run import run_scenario
+from tests.simulation.scenario import parse
 from tests.simulation.simulate import (
     FIXED_FAILURES,
     breaks,
@@ -32,9 +33,15 @@ KUBERNETES_SEEDS = (
     pytest.param(1586, marks=pytest.mark.replay),
     *(pytest.param(seed, marks=NIGHTLY) for seed in (1943, 1400)),
 )
+# Lasting lag with reads that time out, with reads that are slow, and with other faults.
+LAG_SEEDS = (
+    pytest.param(2027, marks=pytest.mark.replay),
+    *(pytest.param(seed, marks=NIGHTLY) for seed in (2005, 2008, 2012, 2024, 2043)),
+)
 # Only these violations need the history to be read and the recording to be replayed.
 FOUND_BY_REVIEW = ("false-past", "replay-differs")
 EVENTS_OF_A_SEED = """
+from tests.simulation.scenario import parse
 from tests.simulation.simulate import simulate
 run = simulate(450)
 print(*run.events, *run.notifications, *run.shown, sep="\\n")
@@ -57,6 +64,25 @@ def test_a_seed_under_kubernetes_breaks_no_rule(seed):
 
     assert "kubernetes" in run.scenario.flags
     assert not violations(run), f"To repeat it: {command_to_repeat(seed)}"
+
+
+@pytest.mark.parametrize("seed", LAG_SEEDS)
+def test_a_seed_with_a_late_agent_breaks_no_rule(seed):
+    run = simulate(seed)
+
+    assert run.truth.lags
+    assert not violations(run), f"To repeat it: {command_to_repeat(seed)}"
+
+
+@pytest.mark.replay
+@pytest.mark.sampled(2)
+@pytest.mark.parametrize("lag", ["150ms", "400ms", "900ms", "3s"])
+@pytest.mark.parametrize("way", ["usual", "far=120ms varies=40ms", "far=300ms"])
+def test_lag_alone_never_blames_etcd(lag, way):
+    run = run_scenario(parse(f"cluster m1 m2 m3 leader=m1\n0s all {way}\n5s lag={lag}\n60s end"))
+
+    assert {event.incident.cause for event in run.events if event.incident} <= {"monitor-starved"}
+    assert not violations(run)
 
 
 @pytest.mark.exhaustive

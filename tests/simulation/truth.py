@@ -15,6 +15,7 @@ from etcdscope.model.source import SourceName
 # Values from which a member's conditions are a fault. Scenarios stay well away from them.
 SLOW_FSYNC_SECONDS = SLOW_LINK_SECONDS = 0.1
 SLOW_RESPONSE_SECONDS = 0.05
+SLOW_READ_SECONDS = 0.5
 NEARLY_FULL_RATIO = 0.8
 
 # The verbs and conditions of a scenario whose faults ``Truth`` reads.
@@ -22,7 +23,7 @@ _KNOWN_WORDS = frozenset(
     """added alarm NOSPACE authenticates blind continued cut disarmed disk-hangs frozen hands-over
     hidden host-back host-lost isolated killed lacks never-started promoted queue-full readable
     rejoined removed repaired restarts runs stalls started starved stopped usual visible
-    answers bursts db fails far fsync in_use loss rtt varies writes""".split()  # noqa: SIM905
+    answers bursts db fails far fsync in_use lag loss reads rtt varies writes""".split()  # noqa: SIM905
 )
 
 
@@ -48,6 +49,7 @@ class Kind(StrEnum):
     STARVED = "starved"
     SLOW_LINK = "slow-link"
     LOSSY_LINK = "lossy-link"
+    SLOW_READS = "slow-reads"
     # Of two members.
     CUT_LINK = "cut-link"
     # Of the cluster.
@@ -107,6 +109,8 @@ class Truth:
         self._local = cluster.members.get(beside)  # if set, the agent reaches no other member
         self.faults: list[Fault] = []
         self.lacks: list[Fault] = []
+        # The start and end of each stall that `lag=` causes. Unlike a pause, it hides no fault.
+        self.lags: list[tuple[float, float]] = []
         self._cluster = cluster
         self._active: dict[tuple[Kind | Lack, frozenset[str]], Fault] = {}
 
@@ -130,6 +134,14 @@ class Truth:
 
     def agent_pauses(self, at: float, seconds: float) -> None:
         self.faults.append(Fault(Kind.AGENT_PAUSED, frozenset(), at, at + seconds))
+
+    def after_running(self, start: float, seconds: float) -> float:
+        """Return when a late agent has run for so many seconds since ``start``."""
+        due = start + seconds
+        for begin, end in self.lags:
+            if start < end and begin < due:
+                due += end - max(begin, start)
+        return due
 
     def of(self, *kinds: Kind) -> list[Fault]:
         return [fault for fault in self.faults if fault.kind in kinds]
@@ -202,5 +214,6 @@ def _faults_of(m: SimMember) -> list[Kind]:
         Kind.STARVED: conditions.answers >= SLOW_RESPONSE_SECONDS,
         Kind.SLOW_LINK: conditions.rtt >= SLOW_LINK_SECONDS,
         Kind.LOSSY_LINK: conditions.bursts > 0,
+        Kind.SLOW_READS: conditions.reads >= SLOW_READ_SECONDS,
     }
     return [kind for kind, holds in present.items() if holds]

@@ -82,12 +82,14 @@ class World:
             self.truth.observe()
         if (lag := self.cluster.agent_lag) and now >= self._next_lag_at:
             self._next_lag_at = now + max(1.0, lag + MIN_RUN_SECONDS)
-            self._stall(now, lag)
+            self.truth.lags.append((now, now + lag))
+            asyncio.get_running_loop().waited_for_cpu += self._stall(now, lag)
 
     def _happen(self, event: ScenarioEvent) -> None:
         if event.who != "agent":
             happen(self.cluster, event, self.kubernetes)
         elif event.verb == "stalls":
+            self.truth.agent_pauses(event.at, event.amount("for", "1s"))
             self._stall(event.at, event.amount("for", "1s"))
         elif event.verb == "closes":
             self._close(*event.words)
@@ -105,11 +107,11 @@ class World:
         closure = new_closure(state.window, state.tracking, tracked)
         watcher.close_event(replace(closure, reason="planned", author="ana"))
 
-    def _stall(self, at: float, seconds: float) -> None:
-        """Block the event loop, as a paused machine or a lack of CPU does."""
-        self.truth.agent_pauses(at, seconds)
+    def _stall(self, at: float, seconds: float) -> float:
+        """Block the event loop, as a paused machine or a lack of CPU does. Return for how long."""
         loop = asyncio.get_running_loop()
-        loop.passed = max(loop.passed, at + seconds)
+        before, loop.passed = loop.passed, max(loop.passed, at + seconds)
+        return loop.passed - before
 
     async def until(self, holds: Callable[[], object]) -> None:
         if not holds():

@@ -4,7 +4,7 @@ A detector asks this view. It does not itself allow for counter resets, the scra
 agent's own lag, or the time that a member needs to catch up.
 """
 
-from etcdscope.detect.facts.agent_lag import longest_lag
+from etcdscope.detect.facts.agent_lag import timing_error
 from etcdscope.detect.facts.liveness import host_is_silent, silence_duration
 from etcdscope.detect.facts.recovery import is_catching_up
 from etcdscope.detect.status.members import status
@@ -41,7 +41,7 @@ class ObservedMember(Measurements, frozen=True, gc=False):
 
     def is_timed_within(self, seconds: float) -> bool:
         """Return whether the measured response times are too long by at most this much."""
-        return longest_lag(self.window) <= seconds
+        return timing_error(self.window, self.id) <= seconds
 
     def awaits_scrape(self, since: float) -> bool:
         """Return whether its scrapes work, but none has completed after that time."""

@@ -3,7 +3,7 @@
 from collections.abc import Hashable, Iterator
 from statistics import median
 
-from etcdscope.detect.facts.agent_lag import longest_lag
+from etcdscope.detect.facts.agent_lag import timing_error, upper_ends
 from etcdscope.detect.facts.cpu import SLOW_READ_SECONDS, SLOW_RESPONSE_SECONDS
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.replication import replication_lag
@@ -59,11 +59,11 @@ def anomalies(window: Window) -> Iterator[Hashable]:
 
 
 def was_recently_slow(window: Window, member: str, signal: Signal) -> bool:
-    """Return whether a recent response was slow, after subtracting the agent's own lag."""
+    """Return whether a recent response was slow, even if the agent's own lag added to it."""
     seconds = max(window.numbers(member, signal, over=RECENT_SECONDS), default=0.0)
     # A response is delayed in several iterations of a lagging event loop.
     if seconds > SLOW_MARGIN_SECONDS[signal]:
-        seconds -= LOOP_ITERATIONS_PER_RESPONSE * longest_lag(window, RECENT_SECONDS)
+        seconds -= LOOP_ITERATIONS_PER_RESPONSE * timing_error(window, member, RECENT_SECONDS)
     return is_slow(window, member, signal, seconds)
 
 
@@ -71,5 +71,5 @@ def is_slow(window: Window, member: str, signal: Signal, seconds: float) -> bool
     """Return whether a response took more than twice the baseline plus the signal's margin."""
     excess = seconds - SLOW_MARGIN_SECONDS[signal]
     return excess > 0 and excess > 2 * median(
-        window.numbers(member, signal, over=BASELINE_SECONDS) or (0.0,)
+        upper_ends(window, member, signal, BASELINE_SECONDS) or (0.0,)
     )

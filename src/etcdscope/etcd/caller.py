@@ -6,7 +6,6 @@ the request is sent only on a connection that is verified to reach that member.
 A bulk connection is a separate HTTP/2 connection that is not shared with the regular polls.
 """
 
-import asyncio
 import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -31,6 +30,7 @@ from etcdscope.model.knowledge.login import LOGIN_STALLS
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.redact import without_secrets
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.endpoint import Endpoint, is_endpoint, parse_endpoint
 from etcdscope.net.http2 import Http2Connection
 
@@ -385,7 +385,7 @@ class Caller:
     @asynccontextmanager
     async def _timeout(self, deadline: float) -> AsyncIterator[None]:
         try:
-            async with asyncio.timeout(deadline):
+            async with Deadline(deadline):
                 yield
         except TimeoutError:
             raise etcd_error(Failure.TIMEOUT, self._endpoint.address) from None

@@ -22,6 +22,7 @@ from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.net import http2
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.endpoint import Endpoint
 from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError
 
@@ -102,7 +103,7 @@ class Channel:
         address = self._endpoint.address
         with as_etcd_errors(address, self._max_bytes):
             head = self.head(method.path, tuple(metadata), deadline_seconds)
-            async with asyncio.timeout(deadline_seconds):
+            async with Deadline(deadline_seconds):
                 response = await self._request(head, frame_message(request.SerializeToString()))
             return decode_response(method, message_of(response, address))
 
@@ -110,7 +111,7 @@ class Channel:
         """Open a separate bulk connection, which the caller closes."""
         with as_etcd_errors(self._endpoint.address):
             context = self._tls_context(tls.stamp(self._security)) if self._endpoint.tls else None
-            async with asyncio.timeout(deadline_seconds):
+            async with Deadline(deadline_seconds):
                 connection = await self._connect(context, bulk=True)
             if not connection.free_streams:
                 connection.close()
@@ -180,7 +181,7 @@ class Channel:
     async def _connect(
         self, context: ssl.SSLContext | None, *, bulk: bool = False
     ) -> http2.Http2Connection:
-        async with asyncio.timeout(self._dial_seconds):
+        async with Deadline(self._dial_seconds):
             return await http2.connect(self._endpoint, context, bulk=bulk)
 
     def _tls_context(self, stamp: tls.Stamp) -> ssl.SSLContext:

@@ -20,6 +20,7 @@ from etcdscope.etcd.failures import errno_of, etcd_error, to_etcd_error
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
 from etcdscope.net import http2
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.net.http_connection import FragmentedAnswerError
 
@@ -113,14 +114,14 @@ class LivenessConnection:
         and then resets them. A living etcd closes a connection whose client sends nothing more.
         """
         try:
-            async with asyncio.timeout(self._dial_seconds):
+            async with Deadline(self._dial_seconds):
                 reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
         except OSError as error:
             closed = errno_of(error) == errno.ECONNREFUSED or isinstance(error, ConnectionError)
             return "refused" if closed else "silent"
         try:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_MAX_DIAL_SECONDS):
+                async with Deadline(_MAX_DIAL_SECONDS):
                     writer.write_eof()
                     await reader.read(1)
         except OSError:
@@ -131,7 +132,7 @@ class LivenessConnection:
 
     async def _dial(self, endpoint: Endpoint) -> str:
         try:
-            async with asyncio.timeout(self._dial_seconds):
+            async with Deadline(self._dial_seconds):
                 _, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
         except OSError as error:  # includes TimeoutError
             if errno_of(error) == errno.ECONNREFUSED:

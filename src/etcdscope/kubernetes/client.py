@@ -18,6 +18,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.text.redact import without_secrets
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.proxies import proxy_for
 from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure
 
@@ -237,7 +238,7 @@ class KubernetesClient:
     @asynccontextmanager
     async def _request_timeout(self, url: str) -> AsyncGenerator[None, None]:
         """Apply --request-timeout. It covers neither a login nor the length of a watch."""
-        timeout = asyncio.timeout(self._request_seconds)
+        timeout = Deadline(self._request_seconds)
         try:
             async with timeout:
                 yield

@@ -95,7 +95,7 @@ _KEYS: Final = """
     statefulsets protobuf json cbor encrypted empty other
 """
 _HOSTS: Final = """
-    proc node_exporter cgroup host cpu memory pressure data wal db.tmp snap.db broken tmp
+    proc node_exporter cgroup host cpu agent_cpu memory pressure data wal db.tmp snap.db broken tmp
     D I R S T Z t
 """
 _ETCDSCOPE: Final = """

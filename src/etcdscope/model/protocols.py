@@ -25,6 +25,10 @@ class LoopClock(Clock, Protocol):
         """Return the total lag of the event loop so far, in seconds."""
         ...
 
+    def held_up(self) -> float:
+        """Return a total whose increase is the most that lag has added to a measured duration."""
+        ...
+
 
 class Schedule(Struct, frozen=True):
     """The polling schedule of a source, in seconds.

@@ -395,6 +395,8 @@ PROC_FDS = _host(NUMBER, "proc_fds")
 PROC_FDS_LIMIT = _host(NUMBER, "proc_fds_limit")
 PROC_WRITTEN = _host(BYTES_TOTAL, "proc_written")
 PRESSURE = _host(SECONDS_TOTAL, "pressure", by="resource")
+# The key of the pressure that the agent itself feels on the host of a member.
+AGENT_CPU = "agent_cpu"
 CGROUP_PRESSURE = _host(SECONDS_TOTAL, "cgroup_pressure", by="resource")
 CPU_THROTTLED = _host(SECONDS_TOTAL, "cpu_throttled")
 CPU_PERIODS = _host(COUNTER, "cpu_periods")
@@ -442,7 +444,8 @@ DELETED_SCOPES = declare(SourceName.SCOPES, FACT, "deleted_scopes", keep=1800.0)
 SCRAPE_INTERVAL = declare(SourceName.PROMETHEUS, SECONDS, "scrape_interval")
 
 _self = partial(declare, SourceName.SELF)
-LOOP_LAG = _self(SECONDS, "loop_lag")
+# On a member, by the name of a duration: how much longer than its value that was measured.
+LOOP_LAG = _self(SECONDS, "loop_lag", by="of")
 SINK_FAILING = _self(SECONDS, "sink_failing", by="sink")
 SINK_DROPPED = _self(NUMBER, "sink_dropped", by="sink")
 PERSISTED = _self(FACT, "memory")

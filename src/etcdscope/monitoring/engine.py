@@ -20,7 +20,7 @@ from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.monitoring.endpoints import PolledEndpoints
 from etcdscope.monitoring.guarded_poll import failed_by_bug, poll_once
 from etcdscope.monitoring.heartbeat import Heartbeats, Surprise
-from etcdscope.monitoring.own_lag import PeerResponses, without_own_delay
+from etcdscope.monitoring.own_lag import with_ranges
 from etcdscope.monitoring.timers import Timers
 from etcdscope.scheduling.coverage import heartbeat_endpoints
 from etcdscope.scheduling.evaluations import Waiting, can_wait, next_evaluation
@@ -109,7 +109,6 @@ class Engine:
         self._dropped: tuple[TargetKey, ...] = ()
         self._polls: dict[TargetKey, asyncio.Task[None]] = {}
         self._endpoints = PolledEndpoints(self.given)
-        self._peer_responses = PeerResponses()
         self._lag_recorded_at, self._recorded_lag = 0.0, 0.0
         self._lag_while_awake = 0.0  # the total lag when the agent was last known to be running
 
@@ -281,7 +280,6 @@ class Engine:
         _, endpoint = key
         self._endpoints.stopped(endpoint, self._clock.now())
         self._timers.update(self.schedule.without(endpoint))
-        self._peer_responses.end(endpoint)
         self._dropped += key, (SourceName.HEARTBEAT, endpoint)
         self.state = self.state.without_targets(self._dropped)
         return task
@@ -301,24 +299,21 @@ class Engine:
     async def _keep_polling(self, source: Source, endpoint: str) -> None:
         previous: Reading | None = None
         while True:
-            started, lag_before = self._clock.now(), self._clock.late()
-            overdue_timer = self._start_overdue_timer(source, previous, lag_before)
+            started, held_before = self._clock.now(), self._clock.held_up()
+            overdue_timer = self._start_overdue_timer(source, previous)
             try:
                 reading = await self.read(source, endpoint, started)
             finally:
                 if overdue_timer:
                     overdue_timer.cancel()
+            reading = with_ranges(reading, self._clock.held_up() - held_before)
             self._track_responses(reading, previous)
             steady = source.schedule.covered_interval != 0 and self.schedule.is_steady_member(
                 endpoint
             )
             if steady and source.name is SourceName.METRICS:
                 reading = as_steady_scrape(reading)
-            duration = max(self._clock.now() - started, 1.0)  # a poll for hashes waits a minute
-            lag_ratio = (self._clock.late() - lag_before) / duration
-            peers_respond = self._peer_responses.rule_out_lag(endpoint)
-            if trusted := without_own_delay(reading, lag_ratio, peers_respond=peers_respond):
-                self._enqueue(self._precedence.apply(trusted), previous)
+            self._enqueue(self._precedence.apply(reading), previous)
             previous = reading
             self._sample_lag(started)
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop
@@ -344,8 +339,6 @@ class Engine:
         endpoint, failure = reading.endpoint, reading.failure
         if failure is None and reading.source in FAST_POLL_SOURCES:
             self._timers.report(endpoint, MemberEvent.RESPONDED)
-            self._peer_responses.end(endpoint)
-            self._peer_responses.count(endpoint)
         elif (
             failure in CONNECTION_FAILURES
             and reading.source in (*FAST_POLL_SOURCES, SourceName.LIVENESS)
@@ -354,7 +347,6 @@ class Engine:
             self._mark_missing(endpoint, refused=failure is not Failure.TIMEOUT)
 
     def _mark_missing(self, endpoint: str, *, refused: bool = False) -> None:
-        self._peer_responses.begin(endpoint)
         self._timers.report(endpoint, MemberEvent.REFUSED if refused else MemberEvent.TIMED_OUT)
 
     def _enqueue(self, reading: Reading, previous: Reading | None) -> None:
@@ -382,11 +374,12 @@ class Engine:
         return worked and hashes_agree(self._inbox)
 
     def _start_overdue_timer(
-        self, source: Source, previous: Reading | None, lag_before: float
+        self, source: Source, previous: Reading | None
     ) -> asyncio.TimerHandle | None:
         """Start a timer that polls all other targets, unless the delay is the agent's own lag."""
         if source.name not in FAST_POLL_SOURCES or previous is None or previous.failure:
             return None
+        lag_before = self._clock.late()
 
         def on_overdue() -> None:
             if self._clock.late() - lag_before < OVERDUE_SECONDS / 2:
@@ -414,7 +407,6 @@ class Engine:
 
     def _on_heartbeat(self, reading: Reading) -> None:
         self._inbox.append(reading)
-        self._peer_responses.count(reading.endpoint)
         self._sample_lag(reading.at)
         if self.schedule.is_steady:
             self._wake_if_needed()

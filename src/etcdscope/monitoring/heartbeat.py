@@ -14,7 +14,7 @@ from typing import Final, Self
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.agent_lag import NEGLIGIBLE_SHARE
+from etcdscope.detect.facts.agent_lag import upper_ends
 from etcdscope.detect.facts.cpu import MILD_DELAY_SECONDS, SLOW_READ_SECONDS
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
@@ -23,6 +23,7 @@ from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LINEARIZABLE_SECONDS, STATUS_SECONDS
 from etcdscope.model.source import HEARTBEAT_SECONDS
 from etcdscope.model.timeseries.window import Window
+from etcdscope.monitoring.own_lag import lower_end, with_ranges
 from etcdscope.monitoring.timers import Timers
 from etcdscope.scheduling.profile import FLEET, Profile
 from etcdscope.scheduling.state import OVERDUE_SECONDS, MemberEvent, MemberPace
@@ -92,7 +93,7 @@ class Heartbeats:
         self._beats: dict[str, _Beat] = {}
         self._next_beat: asyncio.TimerHandle | None = None
         self._deadline: asyncio.TimerHandle | None = None
-        self._lag_when_sent = 0.0
+        self._held_when_sent = 0.0
 
     def send_to(self, endpoints: Collection[str], window: Window) -> None:
         """Send heartbeats to those of the endpoints that allow it, and to no other."""
@@ -116,7 +117,7 @@ class Heartbeats:
     def _start(self, source: HeartbeatSource, expected: ExpectedReply, window: Window) -> None:
         member = window.endpoints[expected.endpoint]
         reads, statuses = (
-            window.numbers(member, signal, over=BASELINE_SECONDS)
+            upper_ends(window, member, signal, BASELINE_SECONDS)
             for signal in (LINEARIZABLE_SECONDS, STATUS_SECONDS)
         )
         thresholds = DelayThresholds.after(reads or statuses, self._timers.schedule.profile)
@@ -139,10 +140,11 @@ class Heartbeats:
         self._next_beat = asyncio.get_running_loop().call_later(delay, self._send)
 
     def _send(self) -> None:
-        now, self._lag_when_sent = self._clock.now(), self._clock.late()
+        now = self._clock.now()
         self._schedule(now + HEARTBEAT_SECONDS / 10)  # a timer may fire early
         if self._deadline:  # the agent was late, and has not checked the last replies yet
             return
+        self._held_when_sent = self._clock.held_up()
         slowest = max(beat.thresholds.usual for beat in self._beats.values())
         delay = OVERDUE_SECONDS + 2 * slowest
         self._deadline = asyncio.get_running_loop().call_later(delay, self._on_deadline)
@@ -166,12 +168,11 @@ class Heartbeats:
         if not beat.expected.matches(reply):
             self._end([endpoint], Surprise.CHANGED)
             return
-        took, thresholds = self._clock.now() - sent_at, beat.thresholds
-        timed = self._clock.late() - self._lag_when_sent < NEGLIGIBLE_SHARE * HEARTBEAT_SECONDS
-        self._on_reading(beat.expected.reading(sent_at, took, timed=timed))
-        if timed:
-            beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0
-        if timed and (took > thresholds.single or beat.slow_replies >= SLOW_REPLIES_IN_A_ROW):
+        measured, lag = self._clock.now() - sent_at, self._clock.held_up() - self._held_when_sent
+        self._on_reading(with_ranges(beat.expected.reading(sent_at, measured), lag))
+        took, thresholds = lower_end(measured, lag), beat.thresholds
+        beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0
+        if took > thresholds.single or beat.slow_replies >= SLOW_REPLIES_IN_A_ROW:
             self._end([endpoint], Surprise.SLOW)
         elif not beat.slow_replies:
             self._timers.report(endpoint, MemberEvent.HEARTBEAT_REPLIED)

@@ -1,87 +1,42 @@
-"""Keeps the lag of the agent's own event loop from being blamed on etcd."""
+"""Turns the durations that a late agent has measured into ranges.
 
-from collections import Counter
+The true duration lies between the measured one less the agent's lag, and the measured one. A
+reading keeps the lower end as the value, which can prove a fault. It keeps the width of the range
+as ``loop_lag`` of the member, from which ``detect/facts/agent_lag.py`` restores the upper end.
+"""
 
-from etcdscope.detect.facts.agent_lag import NEGLIGIBLE_SHARE, STARVED_SHARE
-from etcdscope.model.reading import Failure, Reading
+from typing import Final
+
+from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
-    ADVERTISED_STATE,
-    CONNECT_SECONDS,
-    HANDSHAKE_SECONDS,
-    HASH_SECONDS,
-    LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
-    METRICS_SECONDS,
-    PORT_STATE,
+    LOOP_LAG,
     RAFT_STATUS_SECONDS,
-    SERIALIZABLE_SECONDS,
     STATUS_SECONDS,
 )
+from etcdscope.runtime.clock import LAG_TOLERANCE_SECONDS
 
-# A lagging agent trusts a member's timeouts after this many responses from one of its peers.
-MIN_PEER_RESPONSES = 3
-DURATIONS = frozenset(
-    {
-        CONNECT_SECONDS,
-        HANDSHAKE_SECONDS,
-        HASH_SECONDS,
-        LINEARIZABLE_SECONDS,
-        METRICS_SECONDS,
-        RAFT_STATUS_SECONDS,
-        SERIALIZABLE_SECONDS,
-        STATUS_SECONDS,
-    }
-)
-TIMEOUT_OBSERVATIONS = (
-    (PORT_STATE, "silent"),
-    (ADVERTISED_STATE, "silent"),
-    (LINEARIZABLE_OK, 0.0),
-)
+# Other durations, such as those of connects and serializable reads, only excuse a slow response.
+# They stay as they were measured, since their upper end is the one that blames nobody.
+EVIDENCE_OF_FAULTS: Final = frozenset({LINEARIZABLE_SECONDS, RAFT_STATUS_SECONDS, STATUS_SECONDS})
 
 
-class PeerResponses:
-    """Counts how often the other members have responded since one stopped."""
-
-    def __init__(self) -> None:
-        self._by_missing: dict[str, Counter[str]] = {}
-
-    def begin(self, missing: str) -> None:
-        self._by_missing.setdefault(missing, Counter())
-
-    def end(self, missing: str) -> None:
-        self._by_missing.pop(missing, None)
-
-    def count(self, responding: str) -> None:
-        for responses in self._by_missing.values():
-            responses[responding] += 1
-
-    def rule_out_lag(self, endpoint: str) -> bool:
-        responses = self._by_missing.get(endpoint)
-        return responses is not None and max(responses.values(), default=0) >= MIN_PEER_RESPONSES
+def lower_end(measured: float, lag: float) -> float:
+    return max(measured - lag, 0.0) if lag > LAG_TOLERANCE_SECONDS else measured
 
 
-def without_own_delay(
-    reading: Reading, lag_ratio: float, *, peers_respond: bool = False
-) -> Reading | None:
-    """Remove the parts of a reading that the agent's own lag makes unreliable.
-
-    Measured durations include the lag, and a response that timed out may have been waiting in the
-    agent. Returns None if nothing in the reading can be trusted.
-
-    ``lag_ratio``: the lag as a fraction of the poll's duration, or of a second for a shorter poll.
-    ``peers_respond``: whether other members keep responding, which rules out the lag as the cause.
-    """
-    if lag_ratio < NEGLIGIBLE_SHARE:
+def with_ranges(reading: Reading, lag: float) -> Reading:
+    """Return the reading of a poll during which the agent was held up for ``lag`` seconds."""
+    if lag <= LAG_TOLERANCE_SECONDS:
         return reading
-    ignore_timeouts = lag_ratio >= STARVED_SHARE and not peers_respond
-    if reading.failure is Failure.TIMEOUT and ignore_timeouts:
-        return None
-    ignored = TIMEOUT_OBSERVATIONS if ignore_timeouts else ()
-    kept = tuple(
-        observation
-        for observation in reading.observations
-        if observation.signal not in DURATIONS
-        and (observation.signal, observation.value) not in ignored
-    )
-    return replace(reading, observations=kept)
+    observations: list[Observation] = []
+    for observation in reading.observations:
+        signal, measured = observation.signal, observation.value
+        if signal in EVIDENCE_OF_FAULTS and isinstance(measured, float):
+            least = lower_end(measured, lag)
+            observations.append(Observation(signal, least))
+            observations.append(Observation(LOOP_LAG, measured - least, signal.name))
+        else:
+            observations.append(observation)
+    return replace(reading, observations=tuple(observations))

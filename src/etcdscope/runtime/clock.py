@@ -4,6 +4,7 @@ import asyncio
 import time
 
 from etcdscope.model.protocols import Clock
+from etcdscope.runtime.cpu_time import cpu_time
 
 # How often the event loop's lag is sampled.
 SAMPLE_INTERVAL_SECONDS = 0.1
@@ -20,6 +21,9 @@ class SystemClock:
         self._total_lag = 0.0
         self._next_sample_at = float("inf")
         self._idle_from = self.now() + IDLE_AFTER_SECONDS
+        self._is_late = False  # it has exceeded the tolerance, and sampling has not slowed since
+        self._missed_lag, self._counted_lag = 0.0, 0.0
+        self._counted_cpu: float | None = None
 
     def now(self) -> float:
         # Follow a step forward, as after suspend, but not a step back.
@@ -39,11 +43,33 @@ class SystemClock:
             self._sample_lag()
         return self._total_lag + max(self.now() - self._next_sample_at, 0.0)
 
+    def held_up(self) -> float:
+        """Return a total whose increase is the most that lag has added to a measured duration.
+
+        A timer misses the part of each delay before it is due, and many short delays entirely. So
+        while the agent is late, the kernel is asked for how long the thread ran or waited to run.
+        """
+        total_lag = self.late()
+        lag, self._counted_lag = total_lag - self._counted_lag, total_lag
+        if self._is_late or lag > LAG_TOLERANCE_SECONDS:
+            awake = self._awake_seconds()
+            is_stopped = lag > awake + LAG_TOLERANCE_SECONDS  # which the kernel does not count
+            self._missed_lag += SAMPLE_INTERVAL_SECONDS if is_stopped else max(awake - lag, 0.0)
+        return total_lag + self._missed_lag
+
+    def _awake_seconds(self) -> float:
+        """Return for how long the thread has run or waited to run since the last call, if known."""
+        times = cpu_time() if self._is_late else None
+        before, self._counted_cpu = self._counted_cpu, sum(times) if times else None
+        return sum(times) - before if times and before is not None else 0.0
+
     def _sample_lag(self) -> None:
         now = self.now()
         lag = max(now - self._next_sample_at, 0.0)
         if lag > LAG_TOLERANCE_SECONDS:
-            self._idle_from = now + IDLE_AFTER_SECONDS
+            self._idle_from, self._is_late = now + IDLE_AFTER_SECONDS, True
+        elif now >= self._idle_from:
+            self._is_late, self._counted_cpu = False, None
         pause = SAMPLE_INTERVAL_SECONDS if now < self._idle_from else IDLE_SAMPLE_INTERVAL_SECONDS
         self._total_lag, self._next_sample_at = self._total_lag + lag, now + pause
         asyncio.get_running_loop().call_later(pause, self._sample_lag)

@@ -124,8 +124,13 @@ def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float |
 
     A failure still gets one poll of every source that has a fast interval. During a fault, their
     intervals count as at most FAULT_INTERVAL_SECONDS, because a certificate may be the cause.
+    Reads show whether clients are served, so they keep their rate during a fault, and one follows
+    at once when a heartbeat ends.
     """
     if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
+        return None
+    in_doubt = schedule.pace is ClusterPace.FAST or last.started < schedule.uncovered_at
+    if last.source is SourceName.PROBE and in_doubt:
         return None
     interval = last.intervals.interval
     if last.intervals.fast_interval:

@@ -16,6 +16,7 @@ from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import ALARMS, STATUS_ERRORS
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
+from etcdscope.net.deadline import Deadline
 from etcdscope.sources.backoff import Backoff
 from etcdscope.sources.pages import PageFetcher, UrlLookup, page_url
 from etcdscope.sources.poll import Poll
@@ -81,7 +82,7 @@ class AlarmsSource:
 
     async def _alarms(self, endpoint: str, at: float) -> tuple[Alarm, ...]:
         with suppress(EtcdError, TimeoutError), self._health_backoff.attempt(endpoint, at):
-            async with asyncio.timeout(HEALTH_TIMEOUT_SECONDS):
+            async with Deadline(HEALTH_TIMEOUT_SECONDS):
                 return await self._from_health(endpoint)
         async with self._listing:
             if abs(at - self._listed_at) > SHARED_LIST_SECONDS:

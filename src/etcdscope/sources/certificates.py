@@ -11,6 +11,7 @@ from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import CERTIFICATE, CERTIFICATE_END
 from etcdscope.model.source import SourceName
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.poll import Poll
@@ -92,7 +93,7 @@ class CertificatesSource:
 
     async def _read_port(self, port: Endpoint) -> PresentedCertificate | EtcdError:
         try:
-            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+            async with Deadline(READ_TIMEOUT_SECONDS):
                 return await self._fetch_certificate(port.host, port.port, self._security)
         except EtcdError as error:
             return error
@@ -104,7 +105,7 @@ class CertificatesSource:
         if self._file_read is None or self._file_read.done():
             self._file_read = in_thread(self._load_own_certificate)
         try:
-            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+            async with Deadline(READ_TIMEOUT_SECONDS):
                 return await asyncio.shield(self._file_read)
         except TimeoutError:
             return EtcdError(Failure.TIMEOUT, f"{self._security.cert} could not be read in time.")

@@ -54,10 +54,9 @@ class ExpectedReply(Struct, frozen=True):
     def matches(self, reply: ResponseHeader) -> bool:
         return (reply.cluster_id, reply.member_id, reply.raft_term) == self.identity
 
-    def reading(self, at: float, took: float, *, timed: bool) -> Reading:
-        """``timed``: the agent was on time, so that ``took`` is the member's response time."""
+    def reading(self, at: float, took: float) -> Reading:
         observations = self.confirms
-        if timed and self.call is not HeartbeatCall.STATUS:
+        if self.call is not HeartbeatCall.STATUS:
             observations = (*observations, Observation(LINEARIZABLE_SECONDS, took))
         member = self.identity[1]
         return Reading(SourceName.HEARTBEAT, self.endpoint, at, took, member, observations)

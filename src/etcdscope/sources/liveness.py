@@ -12,6 +12,7 @@ from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE
 from etcdscope.model.source import SourceName
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import advertised_port
@@ -125,7 +126,7 @@ class LivenessSource:
     async def _ensure_connection(self, endpoint: str) -> Connection:
         if endpoint not in self._connections:
             try:
-                async with asyncio.timeout(CONNECT_SECONDS):
+                async with Deadline(CONNECT_SECONDS):
                     connection = await self._connect(parse_endpoint(endpoint), self._security)
             except TimeoutError:
                 detail = f"{endpoint} accepted no connection in {CONNECT_SECONDS:.0f} s."

@@ -16,6 +16,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import IS_LEARNER, LONE_MEMBER_AT, MEMBER_LIST, VERSION
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
+from etcdscope.net.deadline import Deadline
 from etcdscope.sources.backoff import Backoff
 from etcdscope.sources.poll import Poll
 
@@ -94,7 +95,7 @@ async def _read_confirmed_list(
     client: MemberListReader, timeout_seconds: float
 ) -> MemberList | None:
     with suppress(EtcdError, TimeoutError):
-        async with asyncio.timeout(timeout_seconds):
+        async with Deadline(timeout_seconds):
             members = (await client.membership(linearizable=True)).list
             return members if members.linearizable else await _list_after_linearizable_read(client)
     return None

@@ -20,6 +20,7 @@ from etcdscope.model.signal import (
     SERIALIZABLE_SECONDS,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.net.deadline import Deadline
 from etcdscope.sources.backoff import Backoff
 from etcdscope.sources.clock import ClockOffset
 from etcdscope.sources.pages import PageFetcher, UrlLookup, page_url
@@ -147,7 +148,7 @@ class ProbeSource:
         self._clock_checked_at[endpoint] = at
         sent_at, url = at + poll.seconds, page_url(endpoint, "/version", self._urls)
         try:
-            async with asyncio.timeout(timeout_seconds):
+            async with Deadline(timeout_seconds):
                 response = await self._http.get(url, max_bytes=MAX_VERSION_BYTES)
         except (EtcdError, TimeoutError):
             return None
@@ -160,7 +161,7 @@ class ProbeSource:
 async def _timed_read(read: _Read, timeout_seconds: float, *, serializable: bool) -> _ReadResult:
     started = perf_counter()
     try:
-        async with asyncio.timeout(timeout_seconds):
+        async with Deadline(timeout_seconds):
             response = await read(serializable)
     except EtcdError as error:
         return _ReadResult(perf_counter() - started, error=error)

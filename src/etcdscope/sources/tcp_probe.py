@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.failures import errno_of
+from etcdscope.net.deadline import Deadline
 from etcdscope.net.endpoint import Endpoint, parse_endpoint
 
 TLS_RECORD_BYTES = 1 << 14
@@ -46,14 +47,14 @@ async def probe_port(
     started = perf_counter()
     connect_seconds: float | None = None
     try:
-        async with asyncio.timeout(timeout_seconds) as deadline:
+        async with Deadline(timeout_seconds) as deadline:
             with await _connect(port) as connection:
                 connect_seconds = perf_counter() - started
                 if context is None:
                     return TcpProbe("open", connect_seconds)
                 limit = HANDSHAKE_SECONDS + HANDSHAKE_ROUND_TRIPS * connect_seconds
                 if limit < timeout_seconds - connect_seconds:
-                    deadline.reschedule(asyncio.get_running_loop().time() + limit)
+                    deadline.restart(limit)
                 await _handshake(connection, context, port.host)
                 return TcpProbe("open", connect_seconds, perf_counter() - started - connect_seconds)
     except OSError as error:  # includes TimeoutError

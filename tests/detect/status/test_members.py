@@ -15,6 +15,7 @@ from etcdscope.model.signal import (
     DISCONNECT,
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
+    LOOP_LAG,
     PEER_RECEIVED_BYTES,
     PORT_STATE,
     RAFT_COMMIT,
@@ -39,13 +40,16 @@ def cluster(m3, m1=SERVING, away=None, before=None):
 
 
 def reads(pattern, usual=0.002):
-    """One read a second: "." is fast, "s" stalls, "x" fails, and "?" could not be timed."""
+    """One read a second: "." is fast, "s" stalls, "x" fails, and "?" took 0 to 0.6 s."""
     aged = [(len(pattern) - 0.9 - number, read) for number, read in enumerate(pattern)]
-    took = [(age, usual + 0.3 * (read == "s")) for age, read in aged if read not in "x?"]
+    least = {".": usual, "s": usual + 0.3, "?": 0.0}
+    took = [(age, least[read]) for age, read in aged if read != "x"]
+    widths = [(age, 0.6) for age, read in aged if read == "?"]
     return {
         RAFT_LEAD: "m1",
         LINEARIZABLE_OK: ago(*((age, float(read != "x")) for age, read in aged)),
         LINEARIZABLE_SECONDS: ago(*took),
+        LOOP_LAG: {LINEARIZABLE_SECONDS.name: ago(*widths)},
     }
 
 
@@ -102,9 +106,11 @@ def test_without_a_leader_the_member_that_receives_nothing_is_the_one_that_is_cu
         pytest.param("..s....s..", "well", id="two stalls"),
         pytest.param(".s..x...s.", "badly", id="three in three moments"),
         pytest.param(".......sss", "badly", id="it has become slow"),
-        pytest.param(".sss??????????", "badly", id="a starved agent sees no recovery"),
-        pytest.param("..ss??????????", "well", id="nor does it continue a brief stall"),
-        pytest.param(".sss?????????.", "well", id="a timed read shows the recovery"),
+        pytest.param(".sss??????????", "unknown", id="a starved agent sees no recovery"),
+        pytest.param("..s??s??s?", "badly", id="its lag excuses no proven stall"),
+        pytest.param("..?....s.?", "unknown", id="it may have stalled three times"),
+        pytest.param("..?......?", "well", id="at worst it has stalled twice"),
+        pytest.param("?????.....", "well", id="timed reads show the recovery"),
         pytest.param("........xx", "not at all", id="the last two failed"),
         pytest.param("x", "unknown", id="the first one failed"),
     ],
@@ -118,6 +124,12 @@ def test_a_steady_delay_is_bad_service_from_half_a_second(usual, service):
     slow = reads("..........", usual) | {SERIALIZABLE_SECONDS: 0.001}
 
     assert status(cluster(slow), "m3").service == service
+
+
+def test_a_read_that_was_timed_late_is_no_baseline_for_a_steady_delay():
+    distant = reads("?.........", 0.3) | {SERIALIZABLE_SECONDS: 0.001}
+
+    assert status(cluster(distant), "m3").service == "well"
 
 
 @pytest.mark.parametrize(("commits", "serves"), [([5.0, 6.0, 7.0, 8.0], True), ([5.0] * 4, False)])

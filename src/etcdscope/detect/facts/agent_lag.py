@@ -1,22 +1,21 @@
-"""Whether the agent's own timings can be trusted. No other module interprets its lag.
+"""What the agent's own lag leaves of its timings. No other module reads the lag.
 
 Lag is time in which the agent's event loop was delayed, so that it could not process responses. A
-duration that was measured meanwhile is too long, and a response may only seem to be missing.
+response time that was measured meanwhile is a range. The window has its lower end, which can prove
+a fault. Only ``upper_ends`` can prove health, or serve as the baseline of a comparison.
 """
 
+from collections.abc import Mapping
 from math import inf
 from typing import Final
 
-from etcdscope.model.signal import LOOP_LAG
+from etcdscope.model.signal import LOOP_LAG, Signal
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
-# An agent that lags for this share of the time lacks CPU. It then polls less often, and does not
-# trust a timeout.
+# An agent that lags for this share of the time lacks CPU. It then polls less often.
 STARVED_SHARE: Final = 0.3
-# If it lags for less than this share of a poll, the durations that it measured are trusted.
-NEGLIGIBLE_SHARE: Final = 0.1
-# After a longer lag, the time without a response restarts at zero.
-LONG_LAG_SECONDS: Final = 0.5
+# A lag below this may go unnoticed, and so remain in the lower end of a response time.
+UNNOTICED_LAG_SECONDS: Final = 0.1
 # An agent that has lagged this much within the lookback may still poll less often.
 SLOWED_LAG_SECONDS, SLOWED_LOOKBACK_SECONDS = 1.0, 30.0
 # Every member gets a linearizable read once a second, and every 6 s from an agent that lacks CPU.
@@ -39,14 +38,31 @@ def total_lag(window: Window, since: float, until: float = inf) -> float:
     return sum(lag.value for lag in samples if lag.at <= until)
 
 
-def untrusted_seconds(window: Window, since: float) -> float:
-    """Return how many seconds after ``since`` are no evidence that a member was silent.
+def punctual_seconds(window: Window, since: float) -> float:
+    """Return for how many seconds after ``since`` the agent could have received a response."""
+    return window.now - since - total_lag(window, since)
 
-    Short lags add up. After a long lag, all the time before it is discounted.
+
+def timing_error(window: Window, member: str, over: float = 5.0) -> float:
+    """Return by how much the member's recent response times may still be too long.
+
+    Recordings of earlier releases have no ranges, so any of the lag may be in theirs.
     """
-    samples = window.samples("", LOOP_LAG, over=window.now - since)
-    start = max((lag.at for lag in samples if lag.value > LONG_LAG_SECONDS), default=since)
-    return start - since + sum(lag.value for lag in samples if lag.at > start)
+    lag = longest_lag(window, over)
+    return min(lag, UNNOTICED_LAG_SECONDS) if window.keys(member, LOOP_LAG) else lag
+
+
+def range_widths(window: Window, member: str, signal: Signal) -> Mapping[float, float]:
+    """Return the seconds between both ends of the response times that are ranges, by time."""
+    return dict(window.samples(member, LOOP_LAG, signal.name))
+
+
+def upper_ends(window: Window, member: str, signal: Signal, over: float) -> tuple[float, ...]:
+    """Return the most that the responses of the last seconds can have taken."""
+    if not (widths := dict(window.samples(member, LOOP_LAG, signal.name, over=over))):
+        return window.numbers(member, signal, over=over)
+    lower_ends = window.samples(member, signal, over=over)
+    return tuple(least + widths.get(at, 0.0) for at, least in lower_ends)
 
 
 @cached_per_window

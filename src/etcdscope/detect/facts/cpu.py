@@ -1,19 +1,22 @@
 """Detects CPU starvation from the latency of requests that a member serves from memory."""
 
+from math import inf
 from statistics import median
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.agent_lag import longest_lag
+from etcdscope.detect.facts.agent_lag import may_poll_less, range_widths, timing_error, upper_ends
 from etcdscope.detect.facts.distance import connect_times, latency
-from etcdscope.detect.facts.host import throttled_ratio
+from etcdscope.detect.facts.host import agent_cpu_wait, is_disk_idle, throttled_ratio
 from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
     CLIENT_SENT_BYTES,
+    CONNECT_SECONDS,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
     WAL_FSYNC,
+    Signal,
 )
 from etcdscope.model.timeseries.measurements import Measurements, Unknown
 from etcdscope.model.timeseries.window import Window, cached_per_window
@@ -55,14 +58,14 @@ class ResponseTimes(Struct, frozen=True):
 
 
 @cached_per_window
-def response_times(window: Window, member: str) -> ResponseTimes | None:
-    """Return the recent response times, or None with fewer than six samples."""
+def response_times(window: Window, member: str, *, at_worst: bool = False) -> ResponseTimes | None:
+    """Return the recent response times, or None with fewer than six samples.
+
+    ``at_worst``: with the agent's own lag, as is needed to show that the member is fast.
+    """
     network = latency(window, member).upper_seconds
-    status = [
-        max(t - network, 0.0)
-        for t in window.numbers(member, STATUS_SECONDS, over=RESPONSE_LOOKBACK_SECONDS)
-    ]
-    raftvars = debug_vars_times(window, member)
+    status = _recent_times(window, member, STATUS_SECONDS, at_worst=at_worst)
+    raftvars = debug_vars_times(window, member, at_worst=at_worst)
     times = status + raftvars
     if len(times) < 6 or not raftvars:
         return None
@@ -76,13 +79,19 @@ def response_times(window: Window, member: str) -> ResponseTimes | None:
     return ResponseTimes(median(times), slow_ratio, sum(raftvars) / len(raftvars))
 
 
-def debug_vars_times(window: Window, member: str) -> list[float]:
+def debug_vars_times(window: Window, member: str, *, at_worst: bool = False) -> list[float]:
     """Return the last response times of /debug/vars, less network latency."""
+    return _recent_times(window, member, RAFT_STATUS_SECONDS, at_worst=at_worst)
+
+
+def _recent_times(window: Window, member: str, signal: Signal, *, at_worst: bool) -> list[float]:
     network = latency(window, member).upper_seconds
-    return [
-        max(t - network, 0.0)
-        for t in window.numbers(member, RAFT_STATUS_SECONDS, over=RESPONSE_LOOKBACK_SECONDS)
-    ]
+    times = window.numbers(member, signal, over=RESPONSE_LOOKBACK_SECONDS)
+    if at_worst and range_widths(window, member, signal):
+        times = upper_ends(window, member, signal, RESPONSE_LOOKBACK_SECONDS)
+        if may_poll_less(window):  # lag has lengthened the latest connects too
+            network = min(window.numbers(member, CONNECT_SECONDS, over=inf), default=0.0)
+    return [max(t - network, 0.0) for t in times]
 
 
 class LatencyOutlier(Struct, frozen=True):
@@ -113,7 +122,7 @@ def latency_outlier(window: Window, member: str) -> LatencyOutlier | None:
         median(times)
         for other in window.members
         if other.id != member
-        and (times := window.numbers(other.id, RAFT_STATUS_SECONDS, over=same_period))
+        and (times := upper_ends(window, other.id, RAFT_STATUS_SECONDS, same_period))
     ]
     if not others:
         return None
@@ -131,13 +140,15 @@ def latency_outlier(window: Window, member: str) -> LatencyOutlier | None:
 @cached_per_window
 def is_cpu_starved(window: Window, member: str) -> bool:
     """Return whether in-memory responses are slow on this member, but not on the others."""
-    if latency_outlier(window, member):
+    if latency_outlier(window, member) or fsync_waits_for_cpu(window, member):
         return True
     own = response_times(window, member)
     others = [
-        peer for m in window.members if m.id != member and (peer := response_times(window, m.id))
+        peer
+        for m in window.members
+        if m.id != member and (peer := response_times(window, m.id, at_worst=True))
     ]
-    if own is None:  # a lagging agent records no response times
+    if own is None:  # as through a pod, which is polled rarely
         return (throttled_ratio(window, member) or 0.0) > ALWAYS_THROTTLED_RATIO
     if is_throttled(window, member) and own.slow_ratio >= SLOW_RESPONSE_RATIO / 2:
         return True
@@ -150,6 +161,24 @@ def is_cpu_starved(window: Window, member: str) -> bool:
         and own.raftvars > SLOWER_THAN_PEERS_FACTOR * peer.raftvars
         for peer in others
     )
+
+
+def may_respond_slowly(window: Window, member: str) -> bool:
+    """Return whether too many in-memory responses may have been slow to rule out a lack of CPU."""
+    times = debug_vars_times(window, member, at_worst=True)
+    return sum(t > SLOW_RESPONSE_SECONDS for t in times) > SLOW_RESPONSE_RATIO * len(times)
+
+
+def fsync_waits_for_cpu(window: Window, member: str) -> float | None:
+    """Return the seconds of slow fsyncs on an idle disk, on a host where the agent starves too.
+
+    etcd times its fsyncs itself, so they count when the agent is too late to time any response.
+    """
+    if not agent_cpu_wait(window, member) or not is_disk_idle(window, member):
+        return None
+    fsync = Measurements(window, member).mean(WAL_FSYNC, over=RESPONSE_LOOKBACK_SECONDS)
+    is_slow = fsync and fsync.value > FSYNC_SLOW_SECONDS and may_respond_slowly(window, member)
+    return fsync.value if fsync and is_slow else None
 
 
 def is_mild(window: Window, member: str, times: ResponseTimes) -> bool:
@@ -186,7 +215,7 @@ def is_cpu_overloaded(window: Window, member: str) -> bool:
 def cpu_shortage_confirmed(window: Window, member: str) -> bool:
     """Return whether the member lacks CPU, and the agent's own lag does not explain the signs."""
     own = response_times(window, member)
-    agent_on_time = own is not None and longest_lag(window) <= own.median / 2
+    agent_on_time = own is not None and timing_error(window, member) <= own.median / 2
     conclusive = is_cpu_starved(window, member) or is_throttled(window, member)
     return conclusive or (agent_on_time and is_cpu_overloaded(window, member))
 

@@ -7,6 +7,7 @@ from etcdscope.detect.facts.cpu import (
     SLOW_RESPONSE_SECONDS,
     cpu_shortage_confirmed,
     debug_vars_times,
+    may_respond_slowly,
 )
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.finding import RuledOut
@@ -32,8 +33,6 @@ BUSY_RESPONSE_RATIO = 0.4
 BUSY_GRACE_SECONDS = 10.0
 # Writes that take less than this multiple of an in-memory response are slow for the same reason.
 SIMILAR_LATENCY_FACTOR = 2.0
-# Response times that may be too long by more than this cannot rule out CPU starvation.
-MAX_TIMING_ERROR_SECONDS = 1.0
 
 
 class DiskDoubt(Enum):
@@ -143,10 +142,15 @@ def is_host_busy(window: Window, member: str) -> bool:
     ) > BUSY_RESPONSE_RATIO * len(times)
 
 
+def is_cpu_unknown(window: Window, member: str) -> bool:
+    """Return whether the agent's own lag leaves it open whether the member's host is busy."""
+    return may_respond_slowly(window, member) and not is_host_busy(window, member)
+
+
 def cpu_ruled_out(window: Window, member: str) -> RuledOut | None:
-    """Return why a lack of CPU does not explain slow writes; None if the member is busy."""
+    """Return why a lack of CPU does not explain slow writes; None if the member may be busy."""
     fast = RuledOut("cpu-starved", "requests that need no disk are fast")
-    return None if is_host_busy(window, member) else fast
+    return None if may_respond_slowly(window, member) else fast
 
 
 def is_attributed_to_cpu(window: Window, member: str, signal: Signal, threshold: float) -> bool:

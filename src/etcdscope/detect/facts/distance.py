@@ -13,6 +13,7 @@ from statistics import fmean, median
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.agent_lag import upper_ends
 from etcdscope.model.signal import CONNECT_SECONDS, RAFT_STATUS_SECONDS, STATUS_SECONDS
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -49,7 +50,7 @@ def connect_times(window: Window, member: str) -> Sequence[float]:
 @cached_per_window
 def fastest_response(window: Window, member: str) -> float | None:
     """Return the seconds of the member's fastest response in the window."""
-    times = (window.numbers(member, s, over=inf) for s in (RAFT_STATUS_SECONDS, STATUS_SECONDS))
+    times = (upper_ends(window, member, s, inf) for s in (RAFT_STATUS_SECONDS, STATUS_SECONDS))
     return min((min(samples) for samples in times if samples), default=None)
 
 

@@ -1,7 +1,9 @@
 """Evidence from a member's host: CPU, memory, disk and process."""
 
+from etcdscope.detect.facts.agent_lag import STARVED_SHARE
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import (
+    AGENT_CPU,
     CGROUP_PRESSURE,
     CPU_LIMIT,
     CPU_PERIODS,
@@ -27,6 +29,8 @@ HOST_LOOKBACK_SECONDS = 6.0
 # well below 0.1.
 HIGH_PRESSURE_RATIO = 0.05
 HIGH_STEAL_RATIO = 0.05
+# A disk that completes writes in less than this, and is busy for less of the time, delays nobody.
+IDLE_DISK_WRITE_SECONDS, IDLE_DISK_BUSY_RATIO = 0.01, 0.2
 
 
 def host_rate(window: Window, member: str, signal: Signal, key: str = "") -> float | Unknown:
@@ -37,6 +41,25 @@ def host_rate(window: Window, member: str, signal: Signal, key: str = "") -> flo
 def throttled_ratio(window: Window, member: str) -> float | Unknown:
     """Return the share of periods in which the kernel throttled the member's cgroup."""
     return _ratio(window, member, CPU_PERIODS_THROTTLED, CPU_PERIODS)
+
+
+def agent_cpu_wait(window: Window, member: str) -> float:
+    """Return the share of time in which the agent waits for a CPU of the member's host, if high.
+
+    Only an agent that has found the member's process reports this. Its own work and its own CPU
+    limit do not count.
+    """
+    waited = host_rate(window, member, PRESSURE, AGENT_CPU) or 0.0
+    return min(waited, 1.0) if waited > STARVED_SHARE else 0.0
+
+
+def is_disk_idle(window: Window, member: str) -> bool:
+    """Return whether the kernel's counters show that the WAL's disk has time to spare."""
+    busy = host_rate(window, member, DISK_BUSY)
+    write_seconds = _ratio(window, member, DISK_WRITE_SECONDS, DISK_WRITES)
+    if isinstance(busy, Unknown) or isinstance(write_seconds, Unknown):
+        return False
+    return busy < IDLE_DISK_BUSY_RATIO and write_seconds < IDLE_DISK_WRITE_SECONDS
 
 
 def _ratio(window: Window, member: str, part: Signal, whole: Signal) -> float | Unknown:
@@ -83,7 +106,20 @@ def cpu_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
         evidence.append(
             _host_evidence("cpu_stolen", ratio, member, description, limit=HIGH_STEAL_RATIO)
         )
-    return (*evidence, *_pressure(window, member, "cpu", "for CPU"))
+    pressure = _pressure(window, member, "cpu", "for CPU")
+    return (*evidence, *pressure, *agent_wait_evidence(window, member))
+
+
+def agent_wait_evidence(window: Window, member: str, *, for_: bool = True) -> tuple[Evidence, ...]:
+    """Return the agent's own wait for the CPU of the member's host, if it is high."""
+    if not (waited := round(agent_cpu_wait(window, member), 2)):
+        return ()
+    source, description = CPUS.source, "of the time, on the same host"
+    return (
+        Evidence(
+            "agent_cpu_wait", waited, "ratio", STARVED_SHARE, source, member, for_, description
+        ),
+    )
 
 
 def disk_evidence(window: Window, member: str) -> tuple[Evidence, ...]:

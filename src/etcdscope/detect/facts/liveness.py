@@ -5,7 +5,7 @@
 
 from enum import Enum
 
-from etcdscope.detect.facts.agent_lag import total_lag
+from etcdscope.detect.facts.agent_lag import may_poll_less, punctual_seconds
 from etcdscope.detect.facts.distance import travel_time
 from etcdscope.detect.facts.silence import (
     CERTAIN_FAILURE_SECONDS,
@@ -84,7 +84,6 @@ def responds(window: Window, member: str) -> bool:
         return False
     if window.now - silent_since(window, member) >= SILENCE_THRESHOLD_SECONDS and (
         silence_duration(window, member) >= SILENCE_THRESHOLD_SECONDS
-        or _is_silent_despite_lag(window, member)
     ):
         return False
     probe = window.columns(member, PORT_STATE, "client").newest
@@ -163,34 +162,21 @@ def silence_duration(window: Window, member: str) -> float:
 
 def host_is_silent(window: Window, member: str) -> bool:
     """Return whether neither the process nor the kernel responds on the client port."""
-    return _is_silent_despite_lag(window, member) or (
-        port_state(window, member) is PortState.SILENT
-        and silence_duration(window, member) > SILENCE_THRESHOLD_SECONDS
-    )
+    if port_state(window, member) is PortState.SILENT:
+        return silence_duration(window, member) > SILENCE_THRESHOLD_SECONDS
+    return may_poll_less(window) and _rare_probes_failed(window, member)
 
 
-def _is_silent_despite_lag(window: Window, member: str) -> bool:
-    """Return whether a member and its port have been silent for longer than agent lag explains.
-
-    A lagging agent discounts timeouts and short silences, but a response would still have arrived.
-    """
+def _rare_probes_failed(window: Window, member: str) -> bool:
+    """Return whether the port was probed in vain since the member failed, however long ago."""
     since, probes = window.last_response_at(member), window.targets_of(member).get(SourceName.PORTS)
-    if (
-        since is None
-        or probes is None
-        or probes.at < since + SILENCE_THRESHOLD_SECONDS
-        or window.through_pod(member)
-    ):
+    if since is None or probes is None or probes.at < since + SILENCE_THRESHOLD_SECONDS:
         return False
-    lag = total_lag(window, since)
-    port_states = window.values(
+    states = window.values(
         member, PORT_STATE, "client", over=window.now - failed_by(window, member)
     )
-    return (
-        lag > SILENCE_THRESHOLD_SECONDS
-        and window.now - since - lag > CERTAIN_FAILURE_SECONDS
-        and set(port_states) <= {"silent"}
-    )
+    is_lasting = punctual_seconds(window, since) > CERTAIN_FAILURE_SECONDS
+    return is_lasting and not window.through_pod(member) and set(states) <= {"silent"}
 
 
 def failed_by(window: Window, member: str) -> float:

@@ -24,6 +24,8 @@ LAG_EPISODE_MAX_AGE_SECONDS = 6.0
 # The leader is polled every half second: a follower lags if it is two polls behind.
 MIN_LAG_SECONDS = 0.9
 POLLS_BEHIND = 2
+# A late agent polls unevenly, and two polls in quick succession prove no lag.
+MIN_PROVEN_LAG_SECONDS = MIN_LAG_SECONDS / POLLS_BEHIND
 RARE_POLL_SECONDS = 2.5
 # A follower learns of a commit with the next heartbeat, a tenth of a second later.
 COMMIT_PROPAGATION_SECONDS = 1.0
@@ -118,7 +120,8 @@ def count_lag_episodes(
     for poll, (at, _, match) in enumerate(rows):
         while i < poll and rows[i + 1][1] <= match:
             i += 1  # the last poll at which the leader was where the follower is now
-        lagging = at - rows[i][0] >= MIN_LAG_SECONDS and poll - i >= POLLS_BEHIND
+        is_proven = poll - i >= POLLS_BEHIND and at - rows[i + 1][0] >= MIN_PROVEN_LAG_SECONDS
+        lagging = is_proven and at - rows[i][0] >= MIN_LAG_SECONDS
         episodes += lagging and not was_lagging
         was_lagging, last_lag_at = lagging, at if lagging else last_lag_at
     return episodes - was_lagging if last_lag_at > window.now - LAG_EPISODE_MAX_AGE_SECONDS else 0

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from etcdscope.detect.facts.agent_lag import untrusted_seconds
+from etcdscope.detect.facts.agent_lag import punctual_seconds
 from etcdscope.model.signal import RAFT_TERM
 from etcdscope.model.source import (
     FAST_POLL_SOURCES,
@@ -52,7 +52,7 @@ def unresponsive_seconds(window: Window, member: str) -> float:
     other members kept responding.
     """
     since = silent_since(window, member)
-    trusted = window.now - since - untrusted_seconds(window, since)
+    trusted = punctual_seconds(window, since)
     elapsed = max(trusted, _failed_for(window, member))
     raft = window.targets_of(member).get(SourceName.RAFTVARS)
     if raft is None or raft.failure is None or raft.last_ok is None:

@@ -4,11 +4,12 @@ A linearizable read needs the member, the leader, a quorum and the links between
 does. The agent sends one to each member every second.
 """
 
+from collections.abc import Sequence
 from itertools import groupby
 from math import inf
 from typing import Final, NamedTuple
 
-from etcdscope.detect.facts.agent_lag import max_read_age
+from etcdscope.detect.facts.agent_lag import max_read_age, may_poll_less, range_widths, upper_ends
 from etcdscope.detect.facts.leader import leader, leader_reported_by, leader_signal
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, silence_duration
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
@@ -93,46 +94,37 @@ def silent_seconds(window: Window, member: str) -> float:
 
 
 @cached_per_window
-def latest_reads(window: Window, member: str) -> tuple[Read, ...]:
-    """Return the latest reads, oldest first, or none if reads have stopped or are not supported."""
+def latest_reads(window: Window, member: str, *, at_worst: bool = False) -> tuple[Read, ...]:
+    """Return the latest reads, oldest first, or none if reads have stopped or are not supported.
+
+    ``at_worst``: a read also counts as stalled if only the agent's own lag might excuse it.
+    """
     listed = window.member(member)
     results = window.samples(member, LINEARIZABLE_OK, over=READ_LOOKBACK_SECONDS)[-LATEST_READS:]
     if not results or (listed and listed.is_learner):
         return ()
     if window.now - results[-1].at > max_read_age(window):
         return ()
-    stalled = _stalled_at(window, member, over=window.now - results[0].at)
-    untimed_from = _stalled_until_untimed(window, member, results[-1].at)
-    return tuple(
-        Read(at, not ok, not ok or at in stalled or at > untimed_from) for at, ok in results
-    )
+    stalled = _stalled_at(window, member, window.now - results[0].at, at_worst=at_worst)
+    return tuple(Read(at, not ok, not ok or at in stalled) for at, ok in results)
 
 
-def _stalled_until_untimed(window: Window, member: str, last_read_at: float) -> float:
-    """Return the end of the last timed read, if it and those before it stalled, else infinity.
-
-    An agent that lacks CPU cannot time its reads, so they do not show that the stalls are over.
-    """
-    times = window.columns(member, LINEARIZABLE_SECONDS).times[-BAD_READS:]
-    if len(times) < BAD_READS or times[-1] >= last_read_at:
-        return inf
-    stalled = _stalled_at(window, member, over=window.now - times[0])
-    return times[-1] if stalled.issuperset(times) else inf
-
-
-def _stalled_at(window: Window, member: str, over: float) -> set[float]:
+def _stalled_at(window: Window, member: str, over: float, *, at_worst: bool) -> set[float]:
     """Return the ends of the reads that were slow, apart from the way to the member."""
-    latest = window.numbers(member, LINEARIZABLE_SECONDS, over=over)
+    latest = upper_ends(window, member, LINEARIZABLE_SECONDS, over)
     if max(latest, default=0.0) < RETRANSMISSION_SECONDS:
         return set()
     local = window.samples(member, SERIALIZABLE_SECONDS)
     beside, way = dict(local), min((seconds for _, seconds in local), default=0.0)
-    waits = {
-        at: max(seconds - beside.get(at, way), 0.0)
-        for at, seconds in window.samples(member, LINEARIZABLE_SECONDS)
+    reads = window.samples(member, LINEARIZABLE_SECONDS)
+    widths = range_widths(window, member, LINEARIZABLE_SECONDS)
+    least = {at: max(seconds - beside.get(at, way), 0.0) for at, seconds in reads}
+    # The same lag may have delayed the serializable read beside it.
+    most = least | {
+        at: max(seconds + widths[at] - way, 0.0) for at, seconds in reads if at in widths
     }
-    limit = min(min(waits.values()) + RETRANSMISSION_SECONDS, STALLED_READ_SECONDS)
-    return {at for at, seconds in waits.items() if seconds >= limit}
+    limit = min(min(most.values()) + RETRANSMISSION_SECONDS, STALLED_READ_SECONDS)
+    return {at for at, seconds in (most if at_worst else least).items() if seconds >= limit}
 
 
 def _by_reads(window: Window, member: str) -> ServiceSince:
@@ -148,6 +140,22 @@ def _by_reads(window: Window, member: str) -> ServiceSince:
     reads = latest_reads(window, member)
     if not reads:
         return ServiceSince(Service.WELL if _leader_must_do(window, member) else Service.UNKNOWN)
+    proven = _judge_reads(window, member, reads)
+    is_unproven = proven.service is Service.WELL and _lag_leaves_doubt(window, member, reads)
+    return ServiceSince(Service.UNKNOWN) if is_unproven else proven
+
+
+def _lag_leaves_doubt(window: Window, member: str, reads: Sequence[Read]) -> bool:
+    """Return whether reads that prove no fault do not prove health either."""
+    if reads[-1].failed and may_poll_less(window):  # the read that confirms it is seconds away
+        return True
+    if not range_widths(window, member, LINEARIZABLE_SECONDS):
+        return False
+    at_worst = _judge_reads(window, member, latest_reads(window, member, at_worst=True))
+    return at_worst.service is not Service.WELL
+
+
+def _judge_reads(window: Window, member: str, reads: Sequence[Read]) -> ServiceSince:
     if not any(read.bad for read in reads):
         return ServiceSince(Service.WELL)
     if len(reads) >= FAILED_READS and all(read.failed for read in reads[-FAILED_READS:]):

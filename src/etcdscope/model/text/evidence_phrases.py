@@ -29,6 +29,7 @@ RATES: Final[Mapping[str, str]] = {
     "slow_applies": "{} slow applies/s",
 }
 PHRASES: Final[Mapping[str, str]] = {
+    "agent_cpu_wait": "etcdscope waits for a CPU {}",
     "answers_lost": "{} unacknowledged",
     "apiserver_db_bytes": "the API server reports a database of {}",
     "apiserver_events_p99": "p99 of requests for events {}",

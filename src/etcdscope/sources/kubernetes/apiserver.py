@@ -1,6 +1,5 @@
 """Reads health and metrics of one API server."""
 
-import asyncio
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator
 from contextlib import aclosing
@@ -22,6 +21,7 @@ from etcdscope.model.signal_kubernetes import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.kubernetes import Health
+from etcdscope.net.deadline import Deadline
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.samples import MalformedError
 from etcdscope.sources.series import SeriesNames
@@ -78,7 +78,7 @@ class ApiserverSource:
             return poll.result(observations)
         started = poll.seconds
         try:
-            async with asyncio.timeout(METRICS_TIMEOUT_SECONDS):
+            async with Deadline(METRICS_TIMEOUT_SECONDS):
                 observations += await self._scrape()
         except TimeoutError:
             timeout_detail = (

@@ -34,6 +34,7 @@ from etcdscope.model.values.kubernetes import (
     Nodes,
     StaticPod,
 )
+from etcdscope.net.deadline import Deadline
 from etcdscope.sources.poll import Poll
 
 if TYPE_CHECKING:
@@ -294,7 +295,7 @@ class KubernetesSource:
     async def _read_lease(self, cached: objects.LeaseObject) -> str:
         """Return "same", "newer", or why the lease cannot be read."""
         try:
-            async with asyncio.timeout(LEASE_TIMEOUT_SECONDS):
+            async with Deadline(LEASE_TIMEOUT_SECONDS):
                 _, body = await self._client.get(f"{_LEASES}/{cached.metadata.name}")
         except KubernetesError as error:
             return error.detail

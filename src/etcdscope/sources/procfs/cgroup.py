@@ -1,6 +1,7 @@
 """Reads the resource limits and usage of a process from cgroup v1 and v2."""
 
 from collections.abc import Iterator, Mapping
+from pathlib import PurePath
 
 from etcdscope.model import signal as signals
 from etcdscope.model.reading import Observation
@@ -25,6 +26,20 @@ def cgroup_directories(files: Files, proc_cgroup: bytes) -> dict[str, str]:
             if controller in mounts:
                 directories[controller] = _directory(*mounts[controller], path)
     return directories
+
+
+def own_throttled_seconds(files: Files) -> float:
+    """Return for how long the CPU limits of the agent's cgroup and its parents have held it."""
+    mounts, seconds = _mounts(files.read(f"{files.proc}/self/mountinfo")), 0.0
+    for line in files.read(f"{files.proc}/self/cgroup").decode(errors="replace").splitlines():
+        _, controllers, path = line.split(":", 2)
+        for controller in {"cpu", UNIFIED}.intersection(controllers.split(","), mounts):
+            root, mount = mounts[controller]
+            own = PurePath(_directory(root, mount, path))
+            for directory in (d for d in (own, *own.parents) if d.is_relative_to(mount)):
+                stat = dict(parse_counters(files.read(f"{directory}/cpu.stat")))
+                seconds += stat.get("throttled_usec", 0) / 1e6 + stat.get("throttled_time", 0) / 1e9
+    return seconds
 
 
 def _directory(root: str, mount: str, path: str) -> str:

@@ -5,9 +5,11 @@ from threading import Lock
 
 from etcdscope.model.reading import Observation
 from etcdscope.model.signal import (
+    AGENT_CPU,
     DB_FILE_DELETED,
     HOST_UNREADABLE,
     HOST_VIEW,
+    PRESSURE,
     PROC_PID,
     PROC_STATE,
     PROCESS_SETUP,
@@ -25,6 +27,7 @@ from etcdscope.sources.procfs.machine import (
     read_diskstats,
 )
 from etcdscope.sources.procfs.matches import ProcessMatch, ProcessMatcher
+from etcdscope.sources.procfs.own_wait import OwnCpuWait
 from etcdscope.sources.procfs.process import process_observations
 from etcdscope.sources.procfs.sockets import Address
 from etcdscope.sources.procfs.storage import (
@@ -49,6 +52,7 @@ class LocalProcesses:
         self._files = files
         self._matcher = ProcessMatcher()
         self._writers = Writers()
+        self._own_wait = OwnCpuWait()
         self._lock = Lock()
         self._machine: tuple[float, tuple[Observation, ...], Mapping[str, Disk], set[str]] = (
             float("-inf"), (), {}, set(),
@@ -123,6 +127,8 @@ class LocalProcesses:
                     read_diskstats(machine_files),
                     machine_files.denied,
                 )
+                if (waited := self._own_wait.total(machine_files, now)) is not None:
+                    observations += (Observation(PRESSURE, waited, AGENT_CPU),)
                 self._machine = now, observations, devices, denied
         files.denied |= denied
         return observations, devices

@@ -189,7 +189,7 @@ def _worst(states: Iterable[State], signal: Signal) -> Rows:
         for key in window.keys("", signal):
             value = window.number("", signal, key)
             if value is not None:
-                labels = (key,) if signal.by else ()
+                labels = (key,) if key else ()
                 worst[labels] = max(value, worst.get(labels, value))
     return worst.items()
 

@@ -1,7 +1,7 @@
 """The backend: its commits."""
 
 import pytest
-from tests.detect.windows import Signals, ago, counted, found, window
+from tests.detect.windows import Signals, ago, counted, found, timed_late, window
 
 from etcdscope.detect.families.disks.backend import backend_commit_slow
 from etcdscope.model.signal import (
@@ -10,7 +10,6 @@ from etcdscope.model.signal import (
     COMMIT_WRITE,
     COMPACT_REVISION,
     DEFRAG_INFLIGHT,
-    LOOP_LAG,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
     WAL_FSYNC,
@@ -64,8 +63,8 @@ def test_commit_is_slow_while_the_wal_is_fast(m2: Signals, expected: list[tuple[
     assert found(backend_commit_slow, window({"m1": FAST, "m2": m2, "m3": FAST})) == expected
 
 
-def test_commits_are_not_blamed_right_after_we_stood_still() -> None:
-    assert found(backend_commit_slow, window({"m1": FAST, "m2": SLOW, "": {LOOP_LAG: 30.0}})) == []
+def test_commits_are_not_blamed_at_once_if_our_lag_may_hide_a_busy_host() -> None:
+    assert found(backend_commit_slow, window({"m1": FAST, "m2": SLOW | timed_late(0.6)})) == []
 
 
 @pytest.mark.parametrize(

@@ -1,14 +1,16 @@
 """How long a write waits until it is safe."""
 
 import pytest
-from tests.detect.windows import Signals, ago, counted, found, look, window
+from tests.detect.windows import Signals, ago, counted, found, look, timed_late, window
 
 from etcdscope.detect.families.disks.disk import storage_stalled_together, wal_fsync_slow
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.signal import (
+    AGENT_CPU,
     CONNECT_SECONDS,
     HOST_VIEW,
     LOOP_LAG,
+    PRESSURE,
     RAFT_LEAD,
     RAFT_STATE,
     RAFT_STATUS_SECONDS,
@@ -205,18 +207,35 @@ def test_storage_stalls_when_a_quorum_of_disks_is_slow(
 
 
 def test_storage_is_not_blamed_while_we_stall_ourselves() -> None:
-    told: dict[str, Signals] = {"m1": SLOW, "m2": SLOW, "m3": SLOW, "": {LOOP_LAG: 0.6}}
+    told = dict.fromkeys(("m1", "m2", "m3"), SLOW | timed_late(0.6))
 
     assert found(storage_stalled_together, window(told)) == []
 
 
-@pytest.mark.parametrize(("lag", "said"), [(0.6, [("m2", "warning")]), (30.0, [])])
-def test_one_disk_is_not_blamed_right_after_we_stood_still(
-    lag: float, said: list[tuple[str, str]]
-) -> None:
-    told: dict[str, Signals] = {"m1": FINE, "m2": SLOW, "m3": FINE, "": {LOOP_LAG: lag}}
+@pytest.mark.parametrize(
+    ("m2", "confidences"),
+    [
+        pytest.param(stalled(5) | timed_late(0.005), [0.93], id="its answers are proven fast"),
+        pytest.param(stalled(5) | timed_late(0.6), [], id="our lag may hide a busy host"),
+        pytest.param(stalled(15) | timed_late(0.6), [0.7], id="clients keep waiting"),
+    ],
+)
+def test_a_late_agent_is_sure_of_a_disk_only_if_it_can_rule_out_the_cpu(m2, confidences):
+    seen = window({"m1": FINE, "m2": m2, "m3": FINE, "": {LOOP_LAG: 2.0}})
 
-    assert found(wal_fsync_slow, window(told)) == said
+    assert [finding.confidence for finding in wal_fsync_slow(seen)] == confidences
+
+
+def test_the_agents_wait_for_the_members_cpu_is_evidence_against_its_disk():
+    waits = {PRESSURE: {AGENT_CPU: ago((5.1, 0.0), (0.1, 3.0))}}
+    seen = window({"m1": FINE, "m2": stalled(15) | timed_late(0.6) | waits, "m3": FINE})
+
+    (finding,) = wal_fsync_slow(seen)
+
+    assert [(e.signal, e.value) for e in finding.evidence if not e.for_] == [
+        ("agent_cpu_wait", 0.6)
+    ]
+    assert [alternative.cause for alternative in finding.alternatives] == ["cpu-starved"]
 
 
 def test_disks_that_became_slow_minutes_apart_may_have_nothing_in_common() -> None:

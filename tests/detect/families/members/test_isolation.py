@@ -150,7 +150,7 @@ def test_member_is_unreachable_if_its_peers_still_reach_it(seen: Window, unreach
         pytest.param(0.4, {}, LOST_M2, False, id="its peer lost it too"),
     ],
 )
-def test_late_agent_reports_an_unreachable_member_without_trusting_its_timeouts(
+def test_late_agent_reports_an_unreachable_member_between_its_rare_probes(
     lag, port, peer, unreachable
 ):
     seen = window(

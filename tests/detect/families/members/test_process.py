@@ -1,20 +1,26 @@
 """Whether etcd gets the CPU that it needs."""
 
 import pytest
-from tests.detect.windows import Signals, ago, found, window
+from tests.detect.windows import Ago, Signals, ago, counted, found, timed_late, window
 
 from etcdscope.detect.families.members.process import cpu_starved
 from etcdscope.model.signal import (
+    AGENT_CPU,
     CONNECT_SECONDS,
     CPU_PERIODS,
     CPU_PERIODS_THROTTLED,
+    DISK_BUSY,
+    DISK_WRITE_SECONDS,
+    DISK_WRITES,
     LOOP_LAG,
     PEER_SENT_FAILURES,
     PORT_STATE,
+    PRESSURE,
     PROCESS_CPU,
     RAFT_LEAD,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
+    WAL_FSYNC,
 )
 from etcdscope.model.timeseries.window import Window
 
@@ -62,6 +68,11 @@ def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Wind
         pytest.param(beside(answers(0.4, count=1)), False, id="too few looks"),
         pytest.param(beside(answers(0.4), own={LOOP_LAG: [0.3]}), False, id="it may be we"),
         pytest.param(
+            beside(timed_late(0.3) | answers(0.4), own={LOOP_LAG: [0.3]}),
+            True,
+            id="our lag is deducted",
+        ),
+        pytest.param(
             beside(answers(0.4) | {CONNECT_SECONDS: [0.3] * 4}), False, id="the way there is slow"
         ),
         pytest.param(
@@ -99,6 +110,42 @@ def test_all_members_lack_cpu_if_they_are_very_late_and_etcdscope_is_not(
     seen = beside(answers(0.4), rest=0.1, own={LOOP_LAG: [own_lag]})
 
     assert found(cpu_starved, seen) == [(member, "warning") for member in starved]
+
+
+def five_seconds(increase: float) -> Ago:
+    return ago((5.1, 0.0), (0.1, increase))
+
+
+STARVED_HOST: Signals = {
+    **timed_late(0.6),
+    WAL_FSYNC: ago((5.1, counted()), (0.1, counted(ms300=15))),
+    PRESSURE: {AGENT_CPU: five_seconds(3.0)},
+    DISK_BUSY: five_seconds(0.05),
+    DISK_WRITES: five_seconds(15.0),
+    DISK_WRITE_SECONDS: five_seconds(0.005),
+}
+
+
+@pytest.mark.parametrize(
+    ("differs", "starved"),
+    [
+        pytest.param({}, True, id="slow fsyncs on an idle disk"),
+        pytest.param({CONNECT_SECONDS: [0.0001, 0.6, 0.6, 0.6]}, True, id="connects are late too"),
+        pytest.param({PRESSURE: {}}, False, id="the agent runs elsewhere"),
+        pytest.param({PRESSURE: {AGENT_CPU: five_seconds(0.5)}}, False, id="it hardly waits"),
+        pytest.param({DISK_BUSY: five_seconds(4.5)}, False, id="the disk is busy"),
+        pytest.param({DISK_WRITE_SECONDS: five_seconds(4.5)}, False, id="the disk is slow"),
+        pytest.param({DISK_BUSY: {}}, False, id="the disk is not seen"),
+        pytest.param(timed_late(0.005), False, id="its answers are proven fast"),
+        pytest.param(
+            {WAL_FSYNC: ago((5.1, counted()), (0.1, counted(ms2=99)))}, False, id="no harm"
+        ),
+    ],
+)
+def test_an_agent_that_waits_for_the_cpu_of_a_members_host_is_evidence(differs, starved):
+    seen = beside(answers(0.0) | STARVED_HOST | differs)
+
+    assert found(cpu_starved, seen) == ([("m2", "warning")] if starved else [])
 
 
 LATE = {STATUS_SECONDS: [0.05, 0.002] * 3, RAFT_STATUS_SECONDS: [0.002] * 6}

@@ -4,16 +4,14 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import SLOW_REQUESTS, WRITES, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.cpu import is_cpu_starved
+from etcdscope.detect.facts.cpu import is_cpu_starved, may_respond_slowly
 from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
-    MAX_TIMING_ERROR_SECONDS,
     MIN_FSYNC_SAMPLES,
     DiskDoubt,
     cpu_ruled_out,
     is_attributed_to_cpu,
     is_fast_again,
-    is_host_busy,
     is_single_outlier,
     recent_quantile,
 )
@@ -145,11 +143,9 @@ def _doubt(
 
 
 def _doubt_about_new_finding(window: Window, member: str, threshold: float) -> DiskDoubt | None:
-    if not observed(window, member).is_timed_within(MAX_TIMING_ERROR_SECONDS):
-        return DiskDoubt.IMPRECISE
     if is_single_outlier(window, member, BACKEND_COMMIT, threshold):
         return DiskDoubt.FEW_SLOW
-    waits_for_cpu = is_host_busy(window, member) and is_attributed_to_cpu(
+    waits_for_cpu = may_respond_slowly(window, member) and is_attributed_to_cpu(
         window, member, BACKEND_COMMIT, threshold
     )
     return DiskDoubt.BUSY_HOST if waits_for_cpu or is_cpu_starved(window, member) else None

@@ -17,7 +17,6 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import debug_vars_times, is_cpu_starved
 from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
-    MAX_TIMING_ERROR_SECONDS,
     MIN_FSYNC_SAMPLES,
     SLOW_FSYNC_SECONDS,
     SUSTAINED_STALL_SECONDS,
@@ -25,6 +24,7 @@ from etcdscope.detect.facts.disk import (
     cpu_ruled_out,
     has_slow_fsyncs,
     is_attributed_to_cpu,
+    is_cpu_unknown,
     is_fast_again,
     is_host_busy,
     is_single_outlier,
@@ -33,7 +33,7 @@ from etcdscope.detect.facts.disk import (
     scrapes_are_aligned,
     slow_since,
 )
-from etcdscope.detect.facts.host import disk_evidence, throttled_ratio
+from etcdscope.detect.facts.host import agent_wait_evidence, disk_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.raft_loop import RAFT_HANG_SECONDS, blocked_raft_loop
@@ -62,6 +62,9 @@ from etcdscope.model.timeseries.window import Window
 MAX_FSYNC_TO_MEMORY_LATENCY_RATIO = 8.0
 # An fsync counts as fast below a quarter of the warning threshold.
 FAST_FSYNC_SECONDS = 0.025
+_STARVED_HOST_ALTERNATIVE = Alternative(
+    "cpu-starved", 0.25, "etcdscope lacks CPU, and so may the member"
+)
 
 
 def _waits_for_cpu(window: Window, member: str, fsync_seconds: float) -> bool:
@@ -99,8 +102,9 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
     waits_for_cpu = _waits_for_cpu(window, member, fsync_seconds) and not _is_cpu_load_harmless(
         window, member
     )
+    may_wait_for_cpu = waits_for_cpu or is_cpu_unknown(window, member)
     return (
-        waits_for_cpu and is_attributed_to_cpu(window, member, WAL_FSYNC, SLOW_FSYNC_SECONDS)
+        may_wait_for_cpu and is_attributed_to_cpu(window, member, WAL_FSYNC, SLOW_FSYNC_SECONDS)
     ) or is_cpu_starved(window, member)
 
 
@@ -205,8 +209,6 @@ def _doubt(
 def _doubt_about_new_finding(
     window: Window, member: str, p90: Quantile, threshold: float
 ) -> DiskDoubt | None:
-    if not observed(window, member).is_timed_within(MAX_TIMING_ERROR_SECONDS):
-        return DiskDoubt.IMPRECISE
     if is_single_outlier(window, member, WAL_FSYNC, threshold) or _p90_is_outlier(
         window, member, p90
     ):
@@ -260,6 +262,9 @@ def _slow_disk_finding(
     label = window.label(member)
     leader_prefix = "Writes are slow: leader " if leader(window) == member else ""
     others_note = f"; the other disk{'s are' if len(others) > 1 else ' is'} fine" if others else ""
+    cpu_is_fine = cpu_ruled_out(window, member)
+    against = () if cpu_is_fine else agent_wait_evidence(window, member, for_=False)
+    may_be_cpu = bool(against) or is_cpu_unknown(window, member)
     return Finding(
         Subject.member(member),
         severity,
@@ -276,14 +281,16 @@ def _slow_disk_finding(
             if others
             else None,
             *disk_evidence(window, member),
+            *against,
         ),
         ruled_out=without_none(
-            cpu_ruled_out(window, member),
+            cpu_is_fine,
             RuledOut("storage-stalled-together", "the other members' disks are fast")
             if others
             else None,
         ),
-        confidence=0.93,
+        confidence=0.7 if may_be_cpu else 0.93,
+        alternatives=(_STARVED_HOST_ALTERNATIVE,) if may_be_cpu else (),
     )
 
 
@@ -291,8 +298,6 @@ def _slow_disk_finding(
 
 # Metrics are scraped every 5 s: stalls that begin within two scrapes may have begun together.
 SIMULTANEOUS_ONSET_SECONDS = 10.0
-# If response times are less exact than this, the machine of the members may be overloaded.
-OVERLOADED_MACHINE_SECONDS = 0.25
 _CPU_ALTERNATIVE = Alternative("cpu-starved", 0.2, "requests that need no disk are slow as well")
 
 
@@ -372,7 +377,7 @@ def _check_slow_quorum(window: Window, limits: Limits) -> Finding | None:
     if len(voters) < 2 or len(slow) < max(window.quorum, 2):
         return None
     uncertain = not _any_busy_member_has_fast_fsyncs(window) and (
-        not all(observed(window, m).is_timed_within(OVERLOADED_MACHINE_SECONDS) for m in slow)
+        any(is_cpu_unknown(window, m) for m in slow)
         or any(_waits_for_cpu(window, *item) for item in slow.items())
     )
     if (

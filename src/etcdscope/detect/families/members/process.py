@@ -23,6 +23,7 @@ from etcdscope.detect.facts.cpu import (
     LatencyOutlier,
     ResponseTimes,
     debug_vars_times,
+    fsync_waits_for_cpu,
     is_cpu_overloaded,
     is_cpu_starved,
     is_mild,
@@ -32,7 +33,7 @@ from etcdscope.detect.facts.cpu import (
 )
 from etcdscope.detect.facts.disk import has_fsync_samples
 from etcdscope.detect.facts.distance import connect_times, latency
-from etcdscope.detect.facts.host import cpu_evidence, throttled_ratio
+from etcdscope.detect.facts.host import cpu_evidence, disk_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.recovery import was_unresponsive
@@ -72,6 +73,7 @@ CONSTANT_LATENCY_RATIO = 0.75
 PAUSE_LOOKBACK_SECONDS = 8.0
 # A starved member that does not respond at all for longer than this counts as frozen.
 MAX_PAUSE_SECONDS = 30.0
+_CONFIRMING_EVIDENCE = frozenset({"cpu_throttled", "cpu_stolen", "agent_cpu_wait"})
 
 
 @detector(
@@ -108,11 +110,11 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  the member answers slowly even from memory, while the others answer quickly and its
              kernel still accepts connections quickly; late heartbeats if it is the leader. Or
-             several members answer very slowly, while etcdscope itself is on time. Where too few
-             answers were timed (through pods, or by an overloaded agent): throttling in nine of ten
-             periods. On a busy machine: answers that take over 100 ms, and five times as long as
-             those of any other member. The finding stays while the member answers only now and
-             then.
+             several members answer very slowly. etcdscope's own lag is subtracted first. Where too
+             few answers were timed, as through pods: throttling in nine of ten periods. On a
+             busy machine: answers that take over 100 ms, and five times as long as those of any
+             other member. On the member's own host: slow fsyncs on an idle disk, while etcdscope
+             waits for a CPU too. The finding stays while the member answers only now and then.
     Source:  latencies of Maintenance.Status and /debug/vars, process_cpu_seconds_total,
              etcd_server_heartbeat_send_failures_total.
     Means:   A cgroup limit, a noisy neighbour, or CPU steal time. etcd's own log blames a slow disk
@@ -124,13 +126,17 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     findings = {finding.subject.name: finding for finding in check(window, limits)}
     yield from findings.values()
     for member in window.members:
-        if member.id in findings or not (outlier := latency_outlier(window, member.id)):
+        outlier = latency_outlier(window, member.id)
+        is_outlier = outlier is not None and outlier.slow_ratio >= limits["late_share"]
+        fsync_seconds = fsync_waits_for_cpu(window, member.id)
+        if member.id in findings or not (is_outlier or fsync_seconds):
             continue
-        if (
-            outlier.slow_ratio >= limits["late_share"]
-            and not observed(window, member.id).is_catching_up
-        ):
+        if observed(window, member.id).is_catching_up:
+            continue
+        if outlier and is_outlier:
             yield _outlier_finding(window, member.id, outlier)
+        elif fsync_seconds:
+            yield _starved_host_finding(window, member.id, fsync_seconds)
 
 
 def _check_response_times(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -241,6 +247,23 @@ def _outlier_finding(window: Window, member: str, outlier: LatencyOutlier) -> Fi
     )
 
 
+def _starved_host_finding(window: Window, member: str, fsync_seconds: float) -> Finding:
+    return Finding(
+        Subject.member(member),
+        Severity.WARNING,
+        f"{window.label(member)} is CPU-starved: its host has no CPU to spare, and its fsyncs take"
+        f" {duration(fsync_seconds)} on an idle disk",
+        (
+            *cpu_evidence(window, member),
+            window.evidence(member, WAL_FSYNC, round(fsync_seconds, 4), says="mean"),
+            *disk_evidence(window, member),
+        ),
+        ruled_out=(RuledOut("wal-fsync-slow", "the disk is idle, and completes writes quickly"),),
+        confidence=0.8,
+        alternatives=_ALTERNATIVE_CAUSES[1:],
+    )
+
+
 def _throttled_finding(window: Window, member: str) -> Finding:
     return Finding(
         Subject.member(member),
@@ -274,7 +297,7 @@ def _starved_finding(
     )
     fsync = observed(window, member).quantile(WAL_FSYNC, 0.5, over=EVIDENCE_SECONDS)
     host_evidence = cpu_evidence(window, member)
-    host_confirms = any(e.signal in {"cpu_throttled", "cpu_stolen"} for e in host_evidence)
+    host_confirms = any(e.signal in _CONFIRMING_EVIDENCE for e in host_evidence)
     role = " (leader)" if leader(window) == member else ""
     # Until the first scrapes have measured the disk, slow reads may be its fault.
     too_early = window.now - window.began < EVIDENCE_SECONDS and not has_fsync_samples(
