@@ -10,6 +10,7 @@ from etcdscope.inspection.member import InspectedMember
 from etcdscope.inspection.member_lists import amended, with_attributes
 from etcdscope.inspection.ranking import best_of, is_complete
 from etcdscope.model.cluster import Alarm, quorum
+from etcdscope.model.knowledge.place import pod_named_by
 from etcdscope.model.plan import CORRUPT, ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.runbooks.stopped import data_directory
@@ -141,10 +142,14 @@ class Roster:
         if wal_dir and data_dir != inspected:
             wal_dir = "WAL_DIR"  # the inspected one is a copy too
         versions = (one.report.cluster_version for one in self._trusted)
+        pod, namespace = pod_named_by(next(iter(stored.peer_urls or ()), ""))
         return MemberFacts(
             id=f"{key:x}" if key else "",
             name=stored.name,
             node=stored.name if self._platform == "kubeadm" else "",
+            node_assumed=self._platform == "kubeadm",
+            pod=pod,
+            namespace=namespace,
             endpoint=next(iter(stored.client_urls or ()), ""),
             peer_url=",".join(stored.peer_urls or ()),
             data_dir=data_dir,

@@ -6,7 +6,7 @@ from tests.detect.windows import window
 from etcdscope.app.initial_state import initial_state
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.model.cluster import Member
-from etcdscope.model.knowledge.place import platform_on_host
+from etcdscope.model.knowledge.place import platform_on_host, pod_named_by
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FLAGS, PLACE, PROCESS_SETUP
@@ -80,3 +80,16 @@ def test_the_platform_that_the_user_names_wins_also_in_a_replay():
 )
 def test_data_on_a_kubeadm_node_may_be_that_of_another_etcd(peer_urls, expected):
     assert platform_on_host("kubeadm", peer_urls) == expected
+
+
+@pytest.mark.parametrize(
+    ("url", "expected"),
+    [
+        ("http://db-1.db-headless.shop.svc.cluster.local:2380", ("db-1", "shop")),
+        ("http://db-1.db-headless.shop.svc:2380", ("db-1", "shop")),
+        ("http://db-1.shop.svc:2380", ("", "")),  # a Service, whose pod may have another name
+        ("http://10.0.0.1:2380", ("", "")),
+    ],
+)
+def test_a_peer_url_can_name_the_pod_and_its_namespace(url, expected):
+    assert pod_named_by(url) == expected

@@ -5,6 +5,7 @@ from math import inf
 from etcdscope.detect.facts.member_pods import pod_of
 from etcdscope.detect.facts.nodes import BY_NAME, bindings, is_stacked
 from etcdscope.model.cluster import Member
+from etcdscope.model.knowledge.place import pod_named_by
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DATA_DIR, PROC_PID, PROCESS_SETUP
 from etcdscope.model.timeseries.window import Window
@@ -31,6 +32,9 @@ def updated_location(window: Window, member: Member, last_known: MemberLocation)
         )
     elif node := _node_of(window, member):
         location = replace(location, node=node)
+    if not location.pod and member.peer_urls:
+        name, namespace = pod_named_by(member.peer_urls[0])
+        location = replace(location, pod=name, namespace=namespace)
     if data_dir := _absolute(window.string(member.id, DATA_DIR, within=DATA_DIR.keep) or ""):
         location = replace(location, data_dir=data_dir)
     if setup := process_setup(window, member.id):

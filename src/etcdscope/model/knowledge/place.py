@@ -65,6 +65,12 @@ def is_service_name(host: str) -> bool:
     return ".svc." in f"{host}."
 
 
+def pod_named_by(peer_url: str) -> tuple[str, str]:
+    """Return the pod and the namespace in a URL of the form POD.SERVICE.NAMESPACE.svc, if it is one."""
+    labels = (split_url(peer_url).hostname or "").split(".")
+    return (labels[0], labels[2]) if labels[3:4] == ["svc"] else ("", "")
+
+
 def platform_on_host(host_platform: str, peer_urls: Collection[str]) -> str:
     """Return the platform of members whose data is on a host that may run another etcd too."""
     if any(map(is_service_name, hosts(peer_urls))):

@@ -211,7 +211,7 @@ def _is_rollout_finished(window: Window) -> bool:
     impact="etcd never gets the minutes that it needs to restore a quorum or to load a large"
     " snapshot.",
     runbook=(
-        Step("See why the kubelet restarts it.", "kubectl -n kube-system describe pod etcd-{node}"),
+        Step("See why the kubelet restarts it.", "kubectl describe pod ETCD_POD"),
         restart_each(
             "Probe only the process: /livez, or before etcd 3.5.11"
             " /health?exclude=NOSPACE&serializable=true. Add a startupProbe of some minutes."
