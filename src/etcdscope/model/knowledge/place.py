@@ -66,7 +66,7 @@ def is_service_name(host: str) -> bool:
 
 
 def pod_named_by(peer_url: str) -> tuple[str, str]:
-    """Return the pod and the namespace in a URL of the form POD.SERVICE.NAMESPACE.svc, if it is one."""
+    """Return the pod and the namespace of a URL with the host POD.SERVICE.NAMESPACE.svc."""
     labels = (split_url(peer_url).hostname or "").split(".")
     return (labels[0], labels[2]) if labels[3:4] == ["svc"] else ("", "")
 
