@@ -185,7 +185,7 @@ async def _expired_server(place: Place) -> Words:
 
 @trouble("our certificate has ended", r"certificate \S+expired-client\.crt expired on", code=2)
 async def _expired_client(place: Place) -> Words:
-    where = place.turn_away(place.issue("strict-1"))
+    where = place.turn_away(place.issue("strict-1", 365 * DAY))  # so that there is one fault
     return ["--endpoints", f"https://{where}", *_shown(place.issue("expired-client", -DAY))]
 
 

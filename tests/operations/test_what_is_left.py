@@ -72,4 +72,19 @@ def test_each_skipped_step_is_named_with_its_reason():
     ],
 )
 def test_a_plan_is_complete_only_if_nothing_is_left(result, doubt, expected):
-    assert ending(result, "7 s", doubt) == expected
+    assert ending(result, cluster_of(), "7 s", doubt) == expected
+
+
+def test_no_plan_is_complete_while_etcd_refuses_writes():
+    said = ending(OperationResult(OperationStatus.DONE), cluster_of(alarms=ALARM), "7 s", "")
+
+    assert said == "The plan ran in 7 s. Now run etcdscope fix to free space."
+
+
+def test_a_slow_leader_is_relieved_although_no_member_can_be_defragmented():
+    cluster = cluster_of(m1={"slow_disk": True}, m2=DOWN)
+
+    plan = plan_fix(cluster, SpacePolicy(), {"db-fragmented"})
+
+    assert ([type(action) for action in plan.actions], plan.refusal) == ([MoveLeader], "")
+    assert "m2 does not answer" in plan.notes[0]

@@ -102,6 +102,7 @@ class Simulation:
             )
             for one in cluster.members
         }
+        self.leader = self.hosts.get(cluster.leader.peer_url) if cluster.leader else None
         self.had_quorum = self.has_quorum()
         self.harm = set()
 
@@ -136,6 +137,10 @@ class Simulation:
     def _request(self, action, host):
         if isinstance(action, Defragment) and host:
             host.only_open = False
+            if host is self.leader and self.has_quorum(without=host):
+                self.harm.add("defragments the leader")
+        if isinstance(action, MoveLeader):
+            self.leader = host
         match action:
             case RemoveMember():
                 host.listed = False

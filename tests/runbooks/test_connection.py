@@ -170,9 +170,10 @@ def test_a_command_that_prints_steps_repeats_the_platform():
 
 
 def test_a_missing_backup_is_saved_where_the_agent_looks_for_it(tmp_path):
-    settings = Settings(access=ACCESS, backups=(tmp_path,))
+    (directory := tmp_path / "my backups").mkdir()
+    settings = Settings(access=ACCESS, backups=(directory,))
     (written,) = backup_stale.runbook_variants.values()
 
     save, _ = fit_to(Window(), written, {}, (), connection_of(EtcdRoute(ACCESS), settings, {}))
 
-    assert save.run == f"etcdscope backup save {tmp_path} --endpoints https://a:2379"
+    assert save.run == f"etcdscope backup save '{directory}' --endpoints https://a:2379"

@@ -14,13 +14,14 @@ from tests.runbooks.simulation import QUOTA, Simulation, cluster_of, member
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.margin import FollowerLinks
-from etcdscope.model.plan import Disarm, HostEffect, HowMissing, Manual
+from etcdscope.model.plan import Defragment, Disarm, HostEffect, HowMissing, Manual
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import HostWork, Remedy
 from etcdscope.model.runbook import outline
 from etcdscope.reference import places
 from etcdscope.runbooks.catalog import planned
 from etcdscope.runbooks.incidents import cause_runbook, planned_steps
+from etcdscope.runbooks.ordering import moves_leadership
 
 CAUSES = {detector.id: detector for detector in DETECTORS}
 
@@ -87,7 +88,8 @@ def broken(voters, faults):
     alarms = tuple(Alarm(fault.alarm, "a1") for fault in faults if fault.alarm)
     has_quorum = 2 * sum(bool(voter.healthy) for voter in members) > voters
     cluster = cluster_of(*members, alarms=alarms, leader_id="a1" if has_quorum else None)
-    return cluster, [members[position] for position in subjects]
+    moves = any(moves_leadership(fault.runbook) for fault in faults)
+    return replace(cluster, leader_may_move=moves), [members[position] for position in subjects]
 
 
 def effects_of(step, cluster, subject, platform):
@@ -97,7 +99,7 @@ def effects_of(step, cluster, subject, platform):
             [voter for voter in cluster.voters if not voter.down] if step.on_each else [subject]
         )
         return step.say, [Manual("", member=target, effects=step.effects) for target in targets]
-    if not isinstance(step, Remedy):
+    if not isinstance(step, Remedy) or step.automatic:  # `fix` observes and plans by itself
         return step.say, []
     _, plan = planned(step, cluster, subject, platform)
     actions = [action for action in plan.actions if isinstance(action, Manual) or not plan.refusal]
@@ -206,6 +208,39 @@ def test_a_lost_quorum_does_not_start_a_member_that_must_not_vote():
         "systemctl start etcd   # on m3",
         "etcdscope explain raft-state-rolled-back",
     ]
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("voters", [3, 5])
+def test_no_leader_is_defragmented_after_another_incident_has_moved_leadership(voters, order):
+    faults = [FAULTS["slow disk"], FAULTS["nearly full"]]
+    cluster, subjects = broken(voters, faults)
+    incidents = [(f.runbook, subject) for f, subject in zip(faults, subjects, strict=True)]
+
+    _, done, harms = follow(replace(cluster, leader_id="a2"), incidents[::order], "")
+
+    assert harms == []
+    assert sum(isinstance(action, Defragment) for action in done) >= voters
+
+
+def test_two_members_that_share_an_incident_are_both_started():
+    cluster, _ = broken(5, [FAULTS["crashed"], FAULTS["crashed"]])
+
+    runs = [step.run for step in printed("member-down", cluster).steps]
+
+    assert [run.split()[-1] for run in runs if run.startswith("systemctl start")] == [
+        "MEMBER",
+        "m5",
+    ]
+
+
+def test_a_full_learner_is_promoted_before_the_space_is_freed():
+    cluster = cluster_of(member(1), member(2, is_learner=True), alarms=(Alarm("NOSPACE", "a1"),))
+
+    promote, _, fix = printed("quota-exhausted", cluster, "a1").steps
+
+    assert promote.run.endswith("member promote a2")
+    assert fix.run.startswith("etcdscope fix --endpoints ")
 
 
 def test_a_cut_link_counts_like_a_missing_member():

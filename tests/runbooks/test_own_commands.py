@@ -116,7 +116,7 @@ def test_every_command_for_kubernetes_names_its_namespace(platform):
 def test_every_command_for_kubernetes_names_its_context(platform):
     connection = UsedConnection(kubectl=("--context", "prod"))
     printed = (run for cause in SITUATIONS for run in runs(platform, cause, connection=connection))
-    calls = [call for run in printed if "   # on " not in run for call in CALL.findall(run)]
+    calls = [call for run in printed if "kubeadm " not in run for call in CALL.findall(run)]
 
     assert calls
     assert [call for call in calls if not re.match(r"--(?:kube-)?context prod ", call)] == []
@@ -125,7 +125,7 @@ def test_every_command_for_kubernetes_names_its_context(platform):
 @pytest.mark.parametrize("platform", [n for n, p in places().items() if p.static_pod_namespace])
 def test_crictl_stops_no_container_of_an_application(platform):
     listings = re.findall(
-        r"crictl ps -q --name '\^\(?etcd\b[^']*'(.{8})?", "\n".join(commands(platform))
+        r"crictl ps -a?q --name '\^\(?etcd\b[^']*'(.{8})?", "\n".join(commands(platform))
     )
 
     assert set(listings) == {" --label"}

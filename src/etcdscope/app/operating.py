@@ -304,7 +304,7 @@ class _Run:
             skipped = tuple(skipped_actions(planned.plan.actions, executor.sent, cluster))
             left, doubt = await self._left(planned)
             ended = replace(planned, status=OperationStatus.DONE, skipped=skipped, unresolved=left)
-            ended = replace(ended, summary=ending(ended, took, doubt))
+            ended = replace(ended, summary=ending(ended, cluster, took, doubt))
         return replace(ended, completed=tuple(executor.completed))
 
     async def _left(self, planned: OperationResult) -> tuple[tuple[Incident, ...], str]:

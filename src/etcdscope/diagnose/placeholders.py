@@ -23,7 +23,7 @@ Values = Mapping[str, str]
 _ADDRESS = regex(r"endpoint$|client_|peer_")
 
 
-class _ShellText(str):
+class ShellText(str):
     """Several words that are already safe for a shell."""
 
     __slots__ = ()
@@ -74,7 +74,7 @@ def _deletion_values(window: Window) -> dict[str, str]:
     prefix = shell_word(deletion.prefix, "''")
     if deletion.kubernetes or (deletion.unread and bindings(window)):
         prefix = f"{shell_word(deletion.prefix, '/registry/')} --kubernetes"
-    return {"prefix": _ShellText(prefix)}
+    return {"prefix": ShellText(prefix)}
 
 
 def _stale_node(window: Window) -> str:
@@ -149,7 +149,7 @@ def evidence_values(evidence: Iterable[Evidence]) -> Values:
     return _non_empty(
         revision=first.get(LAST_REVISION, ""),
         resource=first.get(UNREADABLE_RESOURCE, ""),
-        same_id_urls=_ShellText(" ".join(urls)),
+        same_id_urls=ShellText(" ".join(urls)),
     )
 
 
@@ -159,7 +159,7 @@ def shell_safe_values(values: Mapping[str, str]) -> PlaceholderMap:
         {
             name: value
             for name, value in values.items()
-            if isinstance(value, _ShellText) or shell_word(value)
+            if isinstance(value, ShellText) or shell_word(value)
         }
     )
 

@@ -6,6 +6,7 @@ from etcdscope.model.plan import (
     AddLearner,
     ClusterState,
     Compact,
+    Defragment,
     Disarm,
     MemberFacts,
     Plan,
@@ -16,7 +17,7 @@ from etcdscope.model.plan import (
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, Remedy
 from etcdscope.runbooks.hosts import host_actions
-from etcdscope.runbooks.leadership import plan_leader_move
+from etcdscope.runbooks.leadership import move_to_known_leader, plan_leader_move
 from etcdscope.runbooks.preconditions import with_refusal
 from etcdscope.runbooks.recover import plan_recovery
 from etcdscope.runbooks.replace import (
@@ -57,7 +58,14 @@ def planned(
     cluster = with_members_back(cluster, step.returned)
     if member.id in step.returned:
         member = cluster.member(member.id) or member
-    return cluster, plan_of(step.procedure, cluster, member, platform, step.argument)
+    plan = plan_of(step.procedure, cluster, member, platform, step.argument)
+    defragments = any(isinstance(action, Defragment) for action in plan.actions)
+    if defragments and (move := move_to_known_leader(cluster)):
+        # The order of the members depends on who leads.
+        moved = replace(cluster, leader_id=move.member.id)
+        plan = plan_of(step.procedure, moved, member, platform, step.argument)
+        plan = replace(plan, actions=(move, *plan.actions))
+    return cluster, plan
 
 
 def plan_of(

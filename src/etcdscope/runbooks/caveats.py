@@ -24,15 +24,17 @@ def write_outage(cluster: ClusterState, *, still: bool = False) -> str:
     )
 
 
-def ending(result: OperationResult, took: str, doubt: str) -> str:
+def ending(result: OperationResult, after: ClusterState, took: str, doubt: str) -> str:
     """Say how a run without an error has ended. ``doubt``: why its effect is unknown."""
-    if not (result.skipped or result.unresolved or doubt):
+    if not (result.skipped or result.unresolved or doubt or after.alarms):
         return f"The plan is complete after {took}."
     planned = len(result.plan.actions)
     ran = f"{planned - len(result.skipped)} of {planned} steps" if result.skipped else "The plan"
     sentences = [f"{ran} ran in {took}."]
     if causes := [*dict.fromkeys(incident.cause for incident in result.unresolved)]:
         sentences.append(f"The cluster still needs work: {join_with_and(causes)}.")
+    if after.has_alarm(NOSPACE):
+        sentences.append("Now run etcdscope fix to free space.")
     if doubt:
         sentences.append(f"It is unknown whether the problem is gone. {doubt}")
     return " ".join(sentences)

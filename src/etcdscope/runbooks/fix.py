@@ -38,6 +38,8 @@ def plan_fix(cluster: ClusterState, policy: SpacePolicy, causes: Collection[str]
     first = (replace(move, why=why),) if helps else ()
     after = replace(cluster, leader_id=move.member.id) if helps else cluster
     rest = Plan() if FRAGMENTED.isdisjoint(causes) else plan_defragmentation(after, policy)
+    if first and rest.refusal:  # the move helps by itself
+        rest = Plan(notes=(f"No member is defragmented. {rest.refusal}",))
     return with_refusal(replace(rest, actions=(*first, *rest.actions)), cluster, policy.waived)
 
 

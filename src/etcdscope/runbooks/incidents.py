@@ -1,12 +1,15 @@
 """The runbook of a cause, with what is known about its cluster."""
 
+import shlex
 from collections.abc import Collection, Mapping
+from functools import cache
 from typing import Final
 
+from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.status.members import status
 from etcdscope.diagnose.cluster_state import cluster_state
-from etcdscope.diagnose.placeholders import PlaceholderMap, fill_step
+from etcdscope.diagnose.placeholders import PlaceholderMap, ShellText, fill_step
 from etcdscope.diagnose.tracks import Key
 from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Step
@@ -48,7 +51,11 @@ def fit_to(
     from etcdscope.runbooks.full_database import for_full_database, with_deleted_keys_saved  # noqa: PLC0415
 
     platform, cluster = detect_platform(window), _with_faults(cluster_state(window), window, faults)
-    given = {"endpoints": connection.endpoints, "backup_directory": connection.backup_directory}
+    directory = connection.backup_directory
+    given = {
+        "endpoints": connection.endpoints,
+        "backup_directory": directory and ShellText(shlex.quote(directory)),
+    }
     blanks = {**{name: value for name, value in given.items() if value}, **blanks}
     if platform == KUBEADM:
         cluster, blanks = _with_nodes(cluster, blanks)
@@ -76,7 +83,18 @@ def _with_faults(cluster: ClusterState, window: Window, faults: Collection[Key])
             absence=_absence(window, member),
         )
 
-    return replace(cluster, members=tuple(map(with_own, cluster.members)))
+    may_move = any(_moves_leadership(cause) for cause, _ in faults)
+    return replace(cluster, members=tuple(map(with_own, cluster.members)), leader_may_move=may_move)
+
+
+@cache
+def _moves_leadership(cause: str) -> bool:
+    """The steps for a full database restart members only after their own defragmentation."""
+    from etcdscope.runbooks.fix import ABOUT_SPACE  # noqa: PLC0415
+    from etcdscope.runbooks.ordering import moves_leadership  # noqa: PLC0415
+
+    runbooks = (detector.runbook for detector in DETECTORS if detector.id == cause)
+    return cause not in ABOUT_SPACE and any(map(moves_leadership, runbooks))
 
 
 def _absence(window: Window, member: MemberFacts) -> HowMissing:

@@ -1,10 +1,13 @@
 """Moves leadership to another voter."""
 
 from math import inf
+from typing import Final
 
 from etcdscope.model.plan import ClusterState, MemberFacts, MoveLeader, Plan, Precondition
 from etcdscope.model.text.formatting import duration, join_with_and
 from etcdscope.runbooks.preconditions import evaluate, with_refusal
+
+_EASED_BY_A_MOVE: Final = frozenset({"backend-commit-slow", "cpu-starved", "wal-fsync-slow"})
 
 
 def plan_leader_move(cluster: ClusterState, to: MemberFacts | None = None) -> Plan:
@@ -17,6 +20,18 @@ def plan_leader_move(cluster: ClusterState, to: MemberFacts | None = None) -> Pl
     target = move.member
     concern = f"{target.label} has an open incident: {join_with_and(target.incidents)}."
     return with_refusal(Plan((move,), warnings=(concern,) if target.incidents else ()), cluster)
+
+
+def move_to_known_leader(cluster: ClusterState) -> MoveLeader | None:
+    """Return a transfer after which the leader is known, whatever other steps have done before."""
+    leader = cluster.leader
+    if leader is None or not cluster.leader_may_move or plan_leader_move(cluster).refusal:
+        return None
+    if not _EASED_BY_A_MOVE.isdisjoint(leader.faults):
+        return move_to_successor(cluster)  # as its own incident advises
+    return MoveLeader(
+        leader, leader, "It leads now, but the steps for another fault may change that."
+    )
 
 
 def move_to_successor(cluster: ClusterState) -> MoveLeader:
@@ -39,8 +54,9 @@ def _can_lead(cluster: ClusterState, voter: MemberFacts) -> bool:
 
 def _rank(voter: MemberFacts) -> tuple[int, bool, bool, float, str]:
     health = (True, None, False).index(voter.healthy)
+    is_slow = bool(voter.slow_disk) or not _EASED_BY_A_MOVE.isdisjoint(voter.faults)
     fsync = inf if voter.fsync_seconds is None else voter.fsync_seconds
-    return health, bool(voter.slow_disk), bool(voter.incidents), fsync, voter.label
+    return health, is_slow, bool(voter.incidents), fsync, voter.label
 
 
 def _why(best: MemberFacts, others: list[MemberFacts]) -> str:

@@ -16,8 +16,16 @@ from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.catalog import planned
 from etcdscope.runbooks.preconditions import evaluate
-from etcdscope.runbooks.returning import may_start, missing_voters, returns_by_command
+from etcdscope.runbooks.returning import (
+    full_learners,
+    may_start,
+    missing_voters,
+    returns_by_command,
+)
 
+_MOVING: Final = frozenset(
+    {Procedure.DEFRAGMENT_MEMBER, Procedure.MOVE_LEADER, Procedure.MOVE_LEADER_AWAY}
+)
 # The member that these procedures are about need not come back.
 _REPLACING: Final = frozenset(
     {
@@ -29,12 +37,23 @@ _REPLACING: Final = frozenset(
 )
 
 
+def moves_leadership(runbook: Iterable[Step]) -> bool:
+    """Return whether another member may lead after these steps."""
+    return any(
+        (isinstance(step, Remedy) and step.procedure in _MOVING)
+        or (isinstance(step, HostWork) and HostEffect.STOPS in step.effects)
+        for step in runbook
+        if not step.alternative
+    )
+
+
 def in_safe_order(
     steps: Iterable[Step], cluster: ClusterState, member: MemberFacts, platform: str
 ) -> Iterator[Step]:
     """Yield the steps, after those that they depend on. ``member``: the one at fault, if any."""
-    back, last_resort = tuple[str, ...](), tuple[Step, ...]()
+    back, last_resort, starts = tuple[str, ...](), tuple[Step, ...](), False
     for step in steps:
+        starts |= isinstance(step, HostWork) and step.effects == (HostEffect.STARTS,)
         awaited = () if back or step.alternative else _awaited(step, cluster, member, platform)
         if awaited and isinstance(step, Remedy) and step.procedure is Procedure.RECLAIM_SPACE:
             # Writes fail meanwhile, so this cannot wait for a member that may take hours.
@@ -42,8 +61,11 @@ def in_safe_order(
             if not all(map(returns_by_command, awaited)):
                 yield at_once
                 continue
-            condition = f"If {_names(awaited)} cannot be brought back now, free the space at once:"
-            last_resort = alternative(Step(condition, heading=True), at_once)
+            if missing := missing_voters(cluster):
+                condition = (
+                    f"If {_names(missing)} cannot be brought back now, free the space at once:"
+                )
+                last_resort = alternative(Step(condition, heading=True), at_once)
         if awaited:
             back = tuple(voter.id for voter in awaited)
             yield Remedy("", procedure=Procedure.BRING_BACK, returned=back)
@@ -53,14 +75,25 @@ def in_safe_order(
             yield replace(step, say=f"{warning} {step.say}")
         else:
             yield step
+    if starts and not back and (others := _down_like(member, cluster)):
+        yield Remedy("", procedure=Procedure.BRING_BACK, returned=others)
     yield from last_resort
+
+
+def _down_like(member: MemberFacts, cluster: ClusterState) -> tuple[str, ...]:
+    """Return the other voters with the member's fault. They can share its incident."""
+    others = (voter for voter in missing_voters(cluster) if voter != member and member.down)
+    return tuple(voter.id for voter in others if set(voter.faults) & set(member.faults))
 
 
 def _awaited(
     step: Step, cluster: ClusterState, member: MemberFacts, platform: str
 ) -> tuple[MemberFacts, ...]:
-    """Return the missing voters without which the step would do harm, or be refused."""
-    if not (missing := missing_voters(cluster)):
+    """Return those without whose vote the step would do harm, or be refused."""
+    missing = missing_voters(cluster)
+    if isinstance(step, Remedy) and step.procedure is Procedure.RECLAIM_SPACE:
+        missing += full_learners(cluster)
+    if not missing:
         return ()
     if isinstance(step, HostWork):
         needed = _indispensable(_stopped_by(step, cluster, member), cluster)
@@ -124,12 +157,11 @@ def _of_quorum(step: HostWork, indispensable: Sequence[MemberFacts], cluster: Cl
 
 def _faults(cluster: ClusterState, stopped: Sequence[MemberFacts]) -> Iterator[str]:
     """Yield a clause for each reason why the cluster cannot spare these voters."""
-    for voter in cluster.voters:
-        if [voter] == stopped:
-            continue
-        if voter.down:
-            yield f"{_names([voter])} is missing"
-        elif voter.healthy is False:
+    others = [voter for voter in cluster.voters if [voter] != stopped]
+    if missing := [voter for voter in others if voter.down]:
+        yield f"{_names(missing)} {'are' if missing[1:] else 'is'} missing"
+    for voter in (voter for voter in others if not voter.down):
+        if voter.healthy is False:
             yield f"{_names([voter])} does not keep up with the others"
         elif not voter.sound:
             yield f"the data of {_names([voter])} is damaged"

@@ -35,7 +35,8 @@ _FLAG: Final = regex(  # of the server, not of its tools
     r"|system-labels|certificate-key|control-plane|peer-address|apiserver-|rotate-ca)"
     r"[a-z0-9]+(?:-[a-z0-9]+)+"
 )
-_RUNNING_CONTAINER: Final = regex(r"\bcrictl ps -q --name '\^\(?etcd\b[^']*'")
+_CONTAINER: Final = regex(r"\bcrictl ps -a?q --name '\^\(?etcd\b[^']*'")
+_FROM_ANYWHERE: Final = ("kubectl ", "oc ", "talosctl ")
 _BOOTSTRAP: Final = regex(r"--initial-(?:cluster|advertise)")
 
 
@@ -80,7 +81,7 @@ def _adapted(
     run = _command(written, remarks, place)
     notes = tuple(_notes(written, run, place))
     if namespace := place.static_pod_namespace:
-        run = _RUNNING_CONTAINER.sub(rf"\g<0> --label io.kubernetes.pod.namespace={namespace}", run)
+        run = _CONTAINER.sub(rf"\g<0> --label io.kubernetes.pod.namespace={namespace}", run)
     return run, notes
 
 
@@ -107,6 +108,8 @@ def _command(whole: str, remarks: tuple[StepRemark, ...], place: PlaceEntry) -> 
         comment = ""  # it offers an alternative to the command that was replaced
     if run != written and (loop := _SAME_MEMBER.match(run)):
         run, comment = re.sub(r"\{\w*node\}", "NODE", loop[1]), "for each member in turn"
+    if run != written and run.startswith(_FROM_ANYWHERE) and comment.startswith("on "):
+        comment = "for each member in turn" if comment.startswith("on each") else ""
     return f"{run}{COMMENT}{comment}" if comment else run
 
 

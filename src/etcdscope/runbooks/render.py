@@ -92,8 +92,11 @@ def _values(action: Action, cluster: ClusterState, member: MemberFacts) -> dict[
         # With authentication only the leader promotes, and the loop must be able to reach it.
         running = (one.endpoint for one in cluster.voters if one.up and one.endpoint)
         values["healthy_endpoint"] = shell_word(",".join(running))
-    if isinstance(action, MoveLeader):  # an earlier action may have moved leadership already
-        values["leader_url"] = shell_word(action.leader.endpoint)
+    if isinstance(action, MoveLeader):
+        # An earlier step may have moved leadership already. etcdctl finds the leader among these.
+        running = (voter.endpoint for voter in cluster.voters if voter.up and voter.endpoint)
+        urls = dict.fromkeys((action.leader.endpoint, *running)) if action.leader.endpoint else ()
+        values["leader_url"] = shell_word(",".join(urls))
     return values
 
 

@@ -3,9 +3,18 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
-from etcdscope.model.plan import ClusterState, HostEffect, HowMissing, Manual, MemberFacts, Plan
+from etcdscope.model.plan import (
+    ClusterState,
+    HostEffect,
+    HowMissing,
+    Manual,
+    MemberFacts,
+    Plan,
+    Promote,
+)
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import shell_word
+from etcdscope.runbooks.preconditions import fills_quota
 
 # With these faults a start fails again, or lets a member vote with data that it must not use.
 _NEEDS_REPAIR: Final = frozenset(
@@ -19,6 +28,10 @@ _NEEDS_REPAIR: Final = frozenset(
         "start-failed",
         "wal-corrupt",
     }
+)
+_FULL_LEARNER: Final = (
+    "Its database is full too, and etcd cannot defragment a learner. If it is not meant to vote,"
+    " remove it instead."
 )
 _START: Final = "systemctl start etcd"
 _STARTS: Final = (HostEffect.STARTS,)
@@ -56,9 +69,15 @@ def missing_voters(cluster: ClusterState) -> tuple[MemberFacts, ...]:
     return tuple(voter for voter in cluster.voters if voter.down)
 
 
+def full_learners(cluster: ClusterState) -> tuple[MemberFacts, ...]:
+    """Return the learners that would raise NOSPACE again. etcd defragments only voters."""
+    learners = (member for member in cluster.members if member.is_learner and member.healthy)
+    return tuple(learner for learner in learners if fills_quota(learner.db_bytes, learner))
+
+
 def returns_by_command(member: MemberFacts) -> bool:
     """Return whether one command on its host is likely to bring a missing member back."""
-    is_at_hand = member.absence in (HowMissing.STOPPED, HowMissing.FROZEN)
+    is_at_hand = member.is_learner or member.absence in (HowMissing.STOPPED, HowMissing.FROZEN)
     return is_at_hand and may_start(member)
 
 
@@ -68,11 +87,11 @@ def may_start(member: MemberFacts) -> bool:
 
 
 def with_members_back(cluster: ClusterState, member_ids: Collection[str]) -> ClusterState:
-    """Return the cluster as it will be once these members are healthy."""
+    """Return the cluster as it will be once these members are healthy voters."""
     if not member_ids:
         return cluster
     members = (
-        replace(member, started=True, up=True, caught_up=True, problem="")
+        replace(member, started=True, up=True, caught_up=True, problem="", is_learner=False)
         if member.id in member_ids
         else member
         for member in cluster.members
@@ -84,8 +103,10 @@ def plan_return(cluster: ClusterState, member_ids: Collection[str] = ()) -> Plan
     """Bring these members back and wait for them. Without ids: all missing voters, and no wait."""
     if member_ids:
         members = [member for member in cluster.members if member.id in member_ids]
-        waits = (_wait_for(member, cluster) for member in members)
-        return Plan((*_bring_back(members, may_be_back=True), *waits))
+        voters = [member for member in members if not member.is_learner]
+        waits = (_wait_for(voter, cluster) for voter in voters)
+        promotions = (Promote(member, _FULL_LEARNER) for member in members if member.is_learner)
+        return Plan((*_bring_back(voters, may_be_back=True), *waits, *promotions))
     if missing := missing_voters(cluster):
         return Plan(tuple(_bring_back(missing, may_be_back=False)))
     return Plan((_BY_ABSENCE[HowMissing.UNKNOWN],))

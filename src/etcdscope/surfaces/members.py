@@ -95,7 +95,7 @@ def _state(member: MemberState, verdict: Verdict) -> str:
     if not member.reachable:
         return Condition.SILENT
     if service_of(member):
-        return "serves badly" if member.serves == Service.BADLY else "not serving"
+        return "serving badly" if member.serves == Service.BADLY else "not serving"
     return role(member).removeprefix(f"{CROWN} ")
 
 
