@@ -127,7 +127,7 @@ def test_a_repaired_member_gets_no_warning():
         FAULTS["data-diverged"], "20s m3 data=0", "80.1s m2 killed  m3 killed", "85s end"
     )
 
-    assert events[-1].incident.runbook[0].say.startswith("Start the missing members.")
+    assert events[-1].incident.runbook[0].say.startswith("Start etcd where it has stopped.")
 
 
 @pytest.mark.parametrize("peer", ["m1", "m2"])
