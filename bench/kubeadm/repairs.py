@@ -48,7 +48,7 @@ async def terminal(node: KubeadmNode, command: str) -> str:
     etcdutl, kubectl = find("etcdutl", "3.5").path.parent, find("kubectl").path.parent
     async with asyncio.timeout(COMMAND_S):
         return await node.shell(
-            "set +e; shopt -s expand_aliases; exec 2>&1\n"
+            "set +e; exec 2>&1\n"
             f"export PATH={etcdutl}:{kubectl}:$PATH KUBECONFIG=/etc/kubernetes/admin.conf\n"
             "export CONTAINER_RUNTIME_ENDPOINT=unix:///run/containerd/containerd.sock\n"
             f"{_SYSTEMCTL}\n{command}\nexit 0"
@@ -78,13 +78,12 @@ async def texts(cluster: KubeadmCluster, hit: KubeadmNode) -> dict[str, str]:
 
 async def follow(cluster: KubeadmCluster, runbook: Sequence[Step], part: Follow, out: Path) -> None:
     """Run a part of a runbook, and append the commands and what they print to a file."""
-    alias = next((one.run for one in runbook if one.run.startswith("alias ")), "")
     printed = ""
     for step in between(runbook, part.first, part.last or part.first):
-        for node in (cluster.nodes[at] for at in part.on if step.run not in ("", alias)):
+        for node in (cluster.nodes[at] for at in part.on if step.run):
             values = await _values(cluster, node, step.run, printed)
             command = _filled(step.run, values)
-            printed = await _persistently(node, f"{_filled(alias, values)}\n{command}")
+            printed = await _persistently(node, command)
             with out.open("a") as transcript:
                 transcript.write(f"{node.name}# {command}\n{printed}\n")
             if step.say.startswith("Wait until all members are healthy"):
