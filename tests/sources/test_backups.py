@@ -13,7 +13,7 @@ from tests.sources.fakes import value
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.values.kubernetes import BackupSnapshot
-from etcdscope.sources.backups import BackupsSource
+from etcdscope.sources.backups import MAX_CHECKED_FILES, BackupsSource
 
 PAGES = bytes(16) + bytes.fromhex("edda0ced") + b"\x01" * (2 * 4096 - 20)
 WHOLE = PAGES + hashlib.sha256(PAGES).digest()
@@ -59,10 +59,10 @@ async def test_the_newest_of_all_places_counts(tmp_path: Path) -> None:
 
 
 async def test_a_file_that_has_not_changed_is_not_read_again(tmp_path: Path) -> None:
-    path = put(tmp_path / "a.db", WHOLE)
+    path = put(tmp_path / "a.db", SMALL)
     source = BackupsSource([path])
     first = value(await source.read(BACKUPS, 1.0), BACKUP)
-    put(path, WHOLE[:-1] + b"\x00")  # as old, as long
+    put(path, SMALL[:-1] + b"\x00")  # as old, as long
 
     assert value(await source.read(BACKUPS, 2.0), BACKUP) is first
 
@@ -137,3 +137,20 @@ async def test_of_an_encrypted_backup_only_the_age_is_checked(tmp_path, caplog):
 
     assert (found.whole, found.at) == (True, 1000.0)
     assert "only the age" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("bodies", "earlier_good_at"),
+    [
+        pytest.param([SMALL, SMALL, b"", WHOLE[:5000]], 1001.0, id="two failed runs"),
+        pytest.param([b"", WHOLE[:5000]], 0.0, id="no run has succeeded"),
+        pytest.param([SMALL, *[b""] * MAX_CHECKED_FILES], None, id="too many to check"),
+    ],
+)
+async def test_the_last_good_backup_is_found_behind_damaged_ones(tmp_path, bodies, earlier_good_at):
+    for number, body in enumerate(bodies):
+        put(tmp_path / f"{number}.db", body, 1000.0 + number)
+
+    backup = await newest(tmp_path)
+
+    assert (backup.whole, backup.earlier_good_at) == (False, earlier_good_at)

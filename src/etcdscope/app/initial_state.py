@@ -18,12 +18,13 @@ def initial_state(
     detectors: tuple[Detector, ...] = DETECTORS,
     accepted: AcceptedCauses | None = None,
     runs_in: str = "",
+    has_backup_files: bool = False,
 ) -> State:
     """Return an empty state with the reference lookups that the pure core cannot import."""
     return State(
         detectors,
         limits,
-        Window(runs_in=runs_in),
+        Window(runs_in=runs_in, has_backup_files=has_backup_files),
         name=name,
         accepted=accepted or AcceptedCauses(),
         fit_to=fit_to,

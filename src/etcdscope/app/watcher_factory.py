@@ -203,6 +203,7 @@ class WatcherFactory:
             detectors=DETECTORS if self._is_first(one) else _OF_CLUSTERS,
             name=one.name or UNKNOWN,
             runs_in=one.runs_in,
+            has_backup_files=bool(one.backups),
         )
 
     def _is_only(self, one: Settings) -> bool:

@@ -120,7 +120,10 @@ async def open_engine(
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
         start = start or initial_state(
-            settings.limits, accepted=settings.accepted, runs_in=settings.runs_in
+            settings.limits,
+            accepted=settings.accepted,
+            runs_in=settings.runs_in,
+            has_backup_files=bool(settings.backups),
         )
         connection = connection_of(route, settings, os.environ)
         start = replace(start, fit_to=partial(fit_to, connection=connection))

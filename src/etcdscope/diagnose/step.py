@@ -332,6 +332,8 @@ def _lacks_scrapes(state: State) -> bool:
 
 
 def _differ(first: Verdict, second: Verdict) -> bool:
+    if first.backup != second.backup:  # the history has it only from the verdicts that are reported
+        return True
     return (outline(first), _service(first)) != (outline(second), _service(second))
 
 

@@ -7,6 +7,7 @@ The margin is the number of further voters that can fail before the quorum is lo
 from collections.abc import Mapping, Sequence
 from math import inf
 
+from etcdscope.detect.facts.backups import backup_status
 from etcdscope.detect.facts.hashes import last_agreement
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader, leader_reported_by
@@ -121,6 +122,7 @@ def verdict(
         vital_signs=signs,
         data_agreed_at=agreed_at,
         data_agreed_revision=agreed_revision,
+        backup=backup_status(window),
     )
 
 

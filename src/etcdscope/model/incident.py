@@ -6,6 +6,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
+from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Role
 from etcdscope.model.episode import FaultEpisode
@@ -228,6 +229,7 @@ class Verdict(Struct, frozen=True):
     ``margin``: how many more voters can fail, whichever they are (``Voting.margin``). Negative
     without quorum, None if unknown.
     ``data_agreed_at``: when all voters last had the same hash, up to ``data_agreed_revision``.
+    ``backup``: None in the verdicts of earlier releases.
     """
 
     level: Level
@@ -243,6 +245,7 @@ class Verdict(Struct, frozen=True):
     vital_signs: tuple[VitalSign, ...] = ()
     data_agreed_at: float | None = None
     data_agreed_revision: int = 0
+    backup: BackupStatus | None = None
 
     def exit_code(self, *, strict: bool = False) -> int:
         """Return the exit code of ``check``. ``strict``: 0 needs all vital signs to be known."""

@@ -4,6 +4,7 @@ import logging
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache, partial
+from itertools import dropwhile
 from pathlib import Path
 from stat import S_ISREG
 from typing import NamedTuple
@@ -35,6 +36,9 @@ from etcdscope.sources.poll import Poll
 
 log = logging.getLogger(__name__)
 
+# Each check reads a whole file, so the search for the last good backup ends after this many.
+MAX_CHECKED_FILES = 30
+
 
 class FileVersion(NamedTuple):
     """A file's modification time, size and path. A newer file compares greater."""
@@ -56,7 +60,7 @@ class BackupsSource:
 
     def __init__(self, locations: Iterable[Path], identities: Identities = ()) -> None:
         self._locations = tuple(locations)
-        self._check = lru_cache(maxsize=1)(partial(_check, identities=identities))
+        self._check = lru_cache(2 * MAX_CHECKED_FILES)(partial(_check, identities=identities))
 
     async def read(self, endpoint: str, at: float) -> Reading:
         """Check the newest backup. The result is cached until the file changes."""
@@ -71,9 +75,25 @@ class BackupsSource:
     def _check_newest(self) -> BackupSnapshot:
         candidates = ((next(backup_files(place), None), place) for place in self._locations)
         if newest := max(((file, place) for file, place in candidates if file), default=None):
-            return self._check(*newest)
+            backup = self._check(*newest)
+            if backup.whole and not backup.suspect:
+                return backup
+            return replace(backup, earlier_good_at=self._last_good_at())
         reason = f"no snapshots in {', '.join(map(str, self._locations))}"
         return BackupSnapshot("", 0.0, 0, whole=False, why=reason)
+
+    def _last_good_at(self) -> float | None:
+        """Return the time of the last good backup; 0 if there is none, None if it is unknown."""
+        files = [(file, place) for place in self._locations for file in backup_files(place)]
+        files.sort(key=lambda found: _order(found[0]), reverse=True)
+        for file, place in files[:MAX_CHECKED_FILES]:
+            try:
+                backup = self._check(file, place)
+            except OSError:  # which must not hide what is wrong with the newest one
+                return None
+            if backup.whole and not backup.suspect:
+                return backup.at
+        return None if len(files) > MAX_CHECKED_FILES else 0.0
 
 
 def backup_files(location: Path) -> Iterator[FileVersion]:
@@ -118,14 +138,14 @@ def _check(file: FileVersion, location: Path, identities: Identities) -> BackupS
     if trailer.problem:
         return replace(backup, whole=False, why=trailer.problem)
     backup = _with_pages_checked(backup, file.path)
-    if backup.whole and not backup.suspect and _is_wiped(location):
+    if backup.whole and not backup.suspect and _is_wiped(file, location):
         return replace(backup, suspect="it has no keys, unlike an earlier backup")
     return backup
 
 
-def _is_wiped(location: Path) -> bool:
-    """Return whether the newest backup is of an empty cluster, and follows one with keys."""
-    for index, file in enumerate(backup_files(location)):
+def _is_wiped(backup: FileVersion, location: Path) -> bool:
+    """Return whether the backup is of an empty cluster, and follows one with keys."""
+    for index, file in enumerate(dropwhile(lambda one: one != backup, backup_files(location))):
         has_keys = _has_keys(file.path)
         if index == 0 and has_keys is not False:
             return False

@@ -8,6 +8,7 @@ be stored, and a file cannot make etcdscope create one. A new field needs a defa
 from collections.abc import Mapping
 from typing import Any, Final
 
+from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Alarm, Certificate, Hashed, Member, MemberList, Role
 from etcdscope.model.commands.changes import (
@@ -88,6 +89,7 @@ from etcdscope.model.values.logs import LogEvent, TraceStep
 from etcdscope.model.vitals import VitalSign
 
 STORED_TYPES: Final[Mapping[str, type[Any]]] = {
+    "backup.BackupStatus": BackupStatus,
     "baseline.Baseline": Baseline,
     "baseline.DiskLatency": DiskLatency,
     "baseline.SlowGrowth": SlowGrowth,

@@ -14,6 +14,7 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec import Struct
 
+from etcdscope.model.backup_status import BackupState
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -192,6 +193,13 @@ class DataAgreedObject(Struct, frozen=True, kw_only=True):
     revision: int
 
 
+class BackupObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The last good backup. Only the state ``found`` has ``last_good_at``, however old it is."""
+
+    state: BackupState
+    last_good_at: Moment | None = None
+
+
 class VerdictLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The state of the whole cluster. ``leader`` is omitted if there is no known leader."""
 
@@ -211,6 +219,7 @@ class VerdictLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     members: tuple[MemberObject, ...]
     vital_signs: tuple[VitalSign, ...] = ()
     data_agreed: DataAgreedObject | None = None
+    backup: BackupObject | None = None
 
 
 class ClusterObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -225,6 +234,7 @@ class ClusterObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     leader_id: str | None = None
     term: int | None = None
     data_agreed: DataAgreedObject | None = None
+    backup: BackupObject | None = None
 
 
 class CheckObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -300,6 +310,7 @@ def check_object(
                 leader=_label(verdict.leader, names),
                 leader_id=verdict.leader or None,
                 data_agreed=data_agreed(verdict),
+                backup=backup_object(verdict),
             ),
             members=tuple(map(_member, verdict.members)),
             incidents=tuple(_incident_line(i, EventKind.OPENED, at, names) for i in incidents),
@@ -365,6 +376,7 @@ def _verdict_line(verdict: Verdict, at: float, cluster: str) -> VerdictLine:
         leader_id=verdict.leader or None,
         members=tuple(map(_member, verdict.members)),
         data_agreed=data_agreed(verdict),
+        backup=backup_object(verdict),
     )
 
 
@@ -374,6 +386,13 @@ def data_agreed(verdict: Verdict | None) -> DataAgreedObject | None:
     return DataAgreedObject(
         at=moment(verdict.data_agreed_at), revision=verdict.data_agreed_revision
     )
+
+
+def backup_object(verdict: Verdict | None) -> BackupObject | None:
+    if verdict is None or verdict.backup is None:
+        return None
+    at = verdict.backup.last_good_at
+    return BackupObject(state=verdict.backup.state, last_good_at=moment(at) if at else None)
 
 
 def _member(member: MemberState) -> MemberObject:

@@ -1,9 +1,16 @@
 """Converts the public JSON of another etcdscope back to values of the model."""
 
+from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import SELF, BlindSpot, Evidence, Severity, Subject
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict
-from etcdscope.model.public.contract import CheckObject, IncidentLine, MemberObject, SubjectObject
+from etcdscope.model.public.contract import (
+    BackupObject,
+    CheckObject,
+    IncidentLine,
+    MemberObject,
+    SubjectObject,
+)
 from etcdscope.model.public.reshaping import parse_iso_time, reshape
 from etcdscope.model.title import Title
 
@@ -18,10 +25,18 @@ def verdict(data: CheckObject) -> Verdict:
         vital_signs=data.vital_signs,
         data_agreed_at=parse_iso_time(agreed.at) if agreed else None,
         data_agreed_revision=agreed.revision if agreed else 0,
+        backup=backup_status(data.cluster.backup),
         cluster=data.cluster.id or "",
         leader=data.cluster.leader_id or "",
         members=tuple(_member(m) for m in data.members),
     )
+
+
+def backup_status(data: BackupObject | None) -> BackupStatus | None:
+    if data is None:
+        return None
+    at = data.last_good_at
+    return BackupStatus(data.state, parse_iso_time(at) if at else None)
 
 
 def _member(data: MemberObject) -> MemberState:

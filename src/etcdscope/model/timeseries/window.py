@@ -98,6 +98,7 @@ class Window(Struct, frozen=True):
     ``grace``: how long gracefully stopped members may stay down.
     ``statuses``: by member id, as of the last evaluation. ``detect/status/`` advances them.
     ``runs_in``: the platform that the user has named.
+    ``has_backup_files``: the user has named backups, even if their first check has not ended yet.
     """
 
     now: float = 0.0
@@ -115,6 +116,7 @@ class Window(Struct, frozen=True):
     grace: Grace = field(default_factory=Grace)
     statuses: Mapping[str, MemberStatus] = field(default_factory=dict)
     runs_in: str = ""
+    has_backup_files: bool = False
 
     # --- membership ----------------------------------------------------------------------------
 

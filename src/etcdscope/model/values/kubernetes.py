@@ -286,6 +286,8 @@ class BackupSnapshot(Struct, frozen=True):
     ``whole``: False if there is no backup or it is damaged, for example if its checksum is wrong.
     ``why``: the reason why verification failed or was skipped.
     ``suspect``: the reason why this backup should not replace earlier ones, or "" if there is none.
+    ``earlier_good_at``: if it is damaged or suspect, the time of the last good one; 0 if there is
+    none, and None if that is unknown.
     """
 
     path: str
@@ -294,3 +296,4 @@ class BackupSnapshot(Struct, frozen=True):
     whole: bool
     why: str = ""
     suspect: str = ""
+    earlier_good_at: float | None = None

@@ -1,9 +1,11 @@
 """Backups that are old, broken, small or not there."""
 
 import pytest
-from tests.detect.windows import NOW, Signals, found, window
+from tests.detect.windows import NOW, Signals, ago, found, window
 
+from etcdscope.detect.facts.backups import backup_status
 from etcdscope.detect.families.database.backups import backup_stale
+from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS, KUBERNETES
@@ -95,3 +97,44 @@ def test_backups(
 )
 def test_a_schedule_has_a_period(schedule: str, hours: float) -> None:
     assert cron_period_seconds(schedule) == hours * HOUR
+
+
+@pytest.mark.parametrize(
+    ("file", "jobs", "state", "hours"),
+    [
+        pytest.param(None, (), "not-monitored", None, id="neither files nor jobs"),
+        pytest.param(snapshot(3), (), "found", 3, id="a good file"),
+        pytest.param(snapshot(300), (), "found", 300, id="an old file is still the last good one"),
+        pytest.param(snapshot(3), (job(1),), "found", 3, id="a file proves more than a job"),
+        pytest.param(BackupSnapshot("", 0.0, 0, False), (), "none", None, id="no file"),
+        pytest.param(
+            replace(snapshot(whole=False), earlier_good_at=NOW - 27 * HOUR),
+            *((), "found", 27),
+            id="the newest is damaged",
+        ),
+        pytest.param(
+            replace(snapshot(), suspect="it has no keys", earlier_good_at=0.0),
+            *((), "none", None),
+            id="the only one is suspect",
+        ),
+        pytest.param(snapshot(mib=5), (), "unknown", None, id="of another database"),
+        pytest.param(snapshot(-100), (), "unknown", None, id="dated in the future"),
+        pytest.param(None, (job(80), job(10)), "found", 10, id="the last success of any job"),
+        pytest.param(None, (job(None),), "none", None, id="a job that never succeeded"),
+    ],
+)
+def test_the_last_good_backup(file, jobs, state, hours):
+    reported = {"m1": {DB_IN_USE_BYTES: 100 * 2.0**20}, KUBERNETES: {KUBE_BACKUP_JOBS: jobs}}
+    seen = window(reported | ({BACKUPS: {BACKUP: file}} if file else {}))
+
+    status = backup_status(replace(seen, has_backup_files=bool(file)))
+
+    assert status == BackupStatus(state, hours and NOW - hours * HOUR)
+
+
+def test_backups_that_cannot_be_read_at_present_are_unknown_but_monitored():
+    before_the_first_check = replace(window(), has_backup_files=True)
+    without_api_server = window({KUBERNETES: {KUBE_BACKUP_JOBS: ago((3600, (job(10),)))}})
+
+    assert backup_status(before_the_first_check) == BackupStatus("unknown")
+    assert backup_status(without_api_server) == BackupStatus("unknown")

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.backups import MAX_CLOCK_SKEW_SECONDS, missed_size_bytes
 from etcdscope.detect.facts.nodes import backup_jobs
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.cron import DAY_SECONDS, HOUR_SECONDS, cron_period_seconds
@@ -15,13 +15,6 @@ from etcdscope.model.text.formatting import rough_duration
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot
 
-# A backup smaller than a tenth of the data in use is truncated, or comes from another cluster.
-MIN_SIZE_RATIO = 0.1
-# The size check is skipped below this expected size, because a small database is mostly empty
-# pages.
-MIN_CHECKED_BYTES = 4 * 2.0**20
-# A file server sets the modification time by its own clock.
-MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
 _OF_FILES = "files"
 _KEEP_EARLIER = "Keep the earlier backups: if the newest is suspect, only they may have your data."
 
@@ -124,10 +117,7 @@ def _backup_problem(
         )
     if age_problem := _age_problem(newest.path, window.now - newest.at, max_age):
         return age_problem
-    used = [window.number(m.id, DB_IN_USE_BYTES) or 0.0 for m in window.members]
-    min_bytes = MIN_SIZE_RATIO * min((u for u in used if u), default=0.0)
-    # If ``why`` is set on an intact backup, its size is unknown.
-    if min_bytes > MIN_CHECKED_BYTES and newest.bytes < min_bytes and not newest.why:
+    if min_bytes := missed_size_bytes(window, newest):
         return (
             f"The newest backup is smaller than 10 % of the database: {newest.path}",
             (
