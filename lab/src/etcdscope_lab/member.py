@@ -131,7 +131,7 @@ class LabMember:
         if self.spec.platform:
             await self._start_on(self.node(self.spec.platform), self.program)
             return
-        argv = (*self.inside, *self._environment(), *self.program.argv, *self._arguments())
+        argv = (*self.inside, *self._environment(), *self.program.argv, *self.arguments())
         self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
 
     def node(self, platform: Platform) -> LabNode:
@@ -221,7 +221,7 @@ class LabMember:
         heartbeat = f"ETCD_HEARTBEAT_INTERVAL={spec.heartbeat_ms}"
         return ("env", heartbeat, f"ETCD_ELECTION_TIMEOUT={spec.election_ms}")
 
-    def _arguments(self) -> Sequence[str]:
+    def arguments(self) -> Sequence[str]:
         usual = (f"--{name}={value}" for name, value in self._flags().items())
         return (*usual, *self.spec.extra_flags, *self.flags.extra)
 

@@ -100,6 +100,7 @@ RECIPES = {
         ),
         ProgramRecipe("kube-apiserver", (), conda="kubernetes-server"),
         ProgramRecipe("kube-controller-manager", (), conda="kubernetes-server"),
+        ProgramRecipe("kube-scheduler", (), conda="kubernetes-server"),
         ProgramRecipe(
             "helm", (), version_arguments=("version",), conda="kubernetes-helm", oldest="4"
         ),
