@@ -266,6 +266,10 @@ bench-cost: $(VENV)/dev ## CPU, memory and writes for healthy clusters (as root)
 bench-cause: $(VENV)/dev ## seconds to the right cause, beside another commit (as root): BENCH="--before COMMIT"
 	$(BIN)/python -m bench.time_to_cause $(BENCH)
 
+.PHONY: bench-impact
+bench-impact: $(VENV)/dev ## what is said of clients, beside what a real Kubernetes' got (as root): BENCH="100-119"
+	$(BIN)/python -m bench.impact $(BENCH)
+
 .PHONY: bench-outage
 bench-outage: $(VENV)/dev ## every cluster of a fleet loses a member (as root): BENCH="--before COMMIT"
 	$(BIN)/python -m bench.capacity $(BENCH)

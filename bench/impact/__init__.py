@@ -1,0 +1,1 @@
+"""What etcdscope says that clients got, beside what the clients of a real Kubernetes got."""

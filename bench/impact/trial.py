@@ -1,0 +1,121 @@
+"""One fault under a fresh agent, on a control plane that serves several trials in turn."""
+
+import asyncio
+import json
+import shutil
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import yaml
+
+from bench.impact.agent import Agent, command, serving, until
+from bench.impact.plan import KINDS, Plan
+from bench.impact.record import Record
+from etcdscope_lab.control_plane.component import CONTROLLER_MANAGER, CONTROLLERS
+from etcdscope_lab.control_plane.plane import ControlPlane
+from etcdscope_lab.control_plane.writers import Write, writing
+
+MANIFESTS: Final = Path(__file__).parents[2] / "deploy" / "kustomize" / "base"
+ACCOUNT: Final = "etcdscope"
+# Until the agent has scraped everything twice, at its interval of 15 s.
+WARM_S: Final = 20.0
+# A Lease passes on within 17 s, and a message about a critical fault waits for 10 s.
+AFTER_S: Final = 30.0
+RESOLVED_WITHIN_S: Final = 180.0
+
+
+@dataclass(frozen=True, slots=True)
+class Stand:
+    """A control plane with the agent's service account, and the log of its clients."""
+
+    plane: ControlPlane
+    writes: list[Write]
+
+    async def agent_flags(self, node: int = 0) -> list[str]:
+        """The agent finds the members by their pods, and has only the rights of the manifests."""
+        kubeconfig = await self.plane.kubeconfig_of(ACCOUNT, ACCOUNT, self.plane.nodes[node])
+        files = self.plane.lab.certificates
+        assert files
+        tls = [f"--cacert={files.ca}", f"--cert={files.cert}", f"--key={files.key}"]
+        return ["--kubernetes", f"--kubeconfig={kubeconfig}", *tls]
+
+
+@asynccontextmanager
+async def stand_of(members: int) -> AsyncIterator[Stand]:
+    async with ControlPlane.start(members) as plane:
+        for name in ("namespace", "serviceaccount", "rbac"):
+            await plane.create(yaml.safe_load_all((MANIFESTS / f"{name}.yaml").read_text()))
+        async with writing(plane) as writes:
+            yield Stand(plane, writes)
+
+
+async def run(stand: Stand, plan: Plan, folder: Path) -> Record:
+    """Inject and heal the fault, and wait until it is resolved. Replaces the folder."""
+    plane = stand.plane
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)  # noqa: ASYNC240
+    await plane.ready()
+    began = time.time()
+    async with serving(folder, await stand.agent_flags(plan.agent_node)) as agent:
+        await asyncio.sleep(WARM_S)
+        options = {"delay_s": plan.delay_s} if plan.kind == "slow" else {}
+        fault = await plane.lab.fault(KINDS[plan.kind], _targets(plane, plan.target), **options)
+        await asyncio.sleep(plan.seconds)
+        await plane.lab.heal()
+        healed = time.time()
+        await asyncio.gather(plane.ready(), asyncio.sleep(AFTER_S))
+        resolved = await until(agent.is_quiet, RESOLVED_WITHIN_S - AFTER_S)
+    ended = time.time()
+    record = Record(
+        plan=plan,
+        nodes={node.name: node.member.name for node in plane.nodes},
+        hit=fault.members,
+        began=began,
+        injected=fault.at.timestamp(),
+        healed=healed,
+        ended=ended,
+        writes=[write for write in stand.writes if write.start >= began],
+        exits=[one for one in plane.exits if began <= one.at <= ended],
+        takeovers={one: plane.takeovers(one) for one in CONTROLLERS},
+        chat=agent.chat,
+        events=agent.events,
+        documents=await _documents(agent),
+        report=json.loads(await _report(agent, "--json")),
+        resolved=resolved,
+    )
+    record.save(folder)
+    for component in plane.components:
+        shutil.copy(component.log, folder)
+    return record
+
+
+def _targets(plane: ControlPlane, target: str) -> list[str]:
+    if target in {"leader", "all"}:
+        return [target]
+    manager = plane.leading(CONTROLLER_MANAGER) or plane.nodes[0]
+    leading = [plane.leading(program) for program in CONTROLLERS]
+    other = next(node for node in plane.nodes if all(node is not one for one in leading))
+    nodes = {"controllers": [manager], "other": [other], "majority": [manager, other]}[target]
+    return [node.member.name for node in nodes]
+
+
+async def _documents(agent: Agent) -> dict[str, str]:
+    wanted = {"report": ()} | {
+        f"post-mortem-{n}": (one,) for n, one in enumerate(agent.incidents, 1)
+    }
+    documents = {}
+    for name, words in wanted.items():
+        documents[name] = await _report(agent, *words)
+        (agent.folder / f"{name}.md").write_text(documents[name])
+    return documents
+
+
+async def _report(agent: Agent, *words: str) -> str:
+    code, output = await command("report", f"--data-dir={agent.data_dir}", *words)
+    if code:
+        raise RuntimeError(f"`report {' '.join(words)}` has failed: {output}")
+    return output
