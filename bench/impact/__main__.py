@@ -39,7 +39,7 @@ def arguments() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("trials", nargs="*", type=trials, default=[trials("0-19")], help="seeds or faults")
-    add("--lanes", type=int, choices=(1, 2, 3), default=2, help="for each size of cluster")
+    add("--lanes", type=int, choices=(1, 2, 3), default=1, help="for each size of cluster")
     add("--out", type=Path, default=Path("build/impact"), help="where the trials are kept")
     add("--again", action="store_true", help="only judge the trials that are kept")
     return parser.parse_args()

@@ -63,20 +63,24 @@ _PATTERNS: Final = (
     (Topic.STOPPED, r"clients (?P<now>are) still not served"),
     (Topic.HANGING, rf"writes to {_SERVICE} {_IS} hanging"),
     (Topic.SOME_FAILING, rf"(?:some )?requests to {_SERVICE} {_IS} failing"),
+    (Topic.SHARE, rf"(?P<most>most) (?:\w+ and )?(?:writes|requests) (?:in|of) etcd {_IS} failing"),
     (Topic.SOME_SLOW, rf"some requests to {_SERVICE} {_IS} slow"),
     (Topic.SLOW, rf"{_SERVICE} {_IS} slow to save changes"),
     (
         Topic.LEADERSHIP,
         (
             rf"(?P<programs>{_CONTROLLER}(?: and {_CONTROLLER})?) lost (?:its|their) leadership"
-            rf"(?:, and had no successor for {_LEN})?"
+            rf"(?: \d+ times)?(?:, and had no successor for (?:up to )?{_LEN})?"
         ),
     ),
     (
         Topic.NO_WRITE,
         rf"{_WHO} {_HAS}(?:served no request|completed no write|did not serve clients) for {_LEN}",
     ),
-    (Topic.SHARE, rf"(?P<share>\d+) % of the writes{_THROUGH} {_HAS}failed for {_LEN}"),
+    (
+        Topic.SHARE,
+        rf"(?P<share>\d+) % of the (?:writes|requests){_THROUGH} {_HAS}failed for {_LEN}",
+    ),
     (
         Topic.LATENCY,
         (
@@ -84,7 +88,7 @@ _PATTERNS: Final = (
             rf" or more for {_LEN}"
         ),
     ),
-    (Topic.HUNG, rf"writes{_THROUGH} hung for up to {_LEN}"),
+    (Topic.HUNG, rf"writes{_THROUGH} {_HAS}hung for (?:up to )?{_LEN}"),
     (Topic.NO_RENEWAL, rf"(?:none of \d+ node leases was|no node lease) renewed for {_LEN}"),
     (Topic.OVER_AFTER, rf"over after {_LEN}"),
     (
@@ -114,7 +118,7 @@ def claims(text: str) -> Iterator[Claim]:
             for match in pattern.finditer(rest):
                 yield _claim(topic, sentence.strip(), match.groupdict())
             rest = pattern.sub("", rest)
-        rest = re.sub(r"in all, in \d+ outages", "", rest)
+        rest = re.sub(r", in \d+ outages", "", rest)
         clauses = re.split(r"[:;] ", rest)
         if any(_ABOUT_USERS.search(one) and not _RISK.search(one) for one in clauses):
             yield Claim(Topic.UNKNOWN, sentence.strip())
@@ -133,7 +137,7 @@ def _claim(topic: Topic, sentence: str, found: dict[str, str | None]) -> Claim:
         programs=tuple(name for words, name in _PROGRAMS.items() if words in part("programs")),
         seconds=_seconds(part("length")) if part("length") else None,
         latency_s=_seconds(part("latency")),
-        share=float(part("share") or 0) / 100,
+        share=0.5 if part("most") else float(part("share") or 0) / 100,
     )
 
 

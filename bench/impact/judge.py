@@ -106,7 +106,8 @@ def _statements(record: Record) -> Iterator[tuple[str, Claim, float | None]]:
         if event["event"] == "closed":
             source, at = f"the closed incident {event['cause']}", _unix(event["at"])
             text = "\n".join(event.get(field) or "" for field in ("title", "impact", "note"))
-            yield from ((source, one, at) for one in claims(text))
+            for one in claims(text):  # "not affected" is about the incident, not about its end
+                yield source, one, None if one.topic is Topic.UNAFFECTED else at
             if event.get("outage_since") and event.get("outage_until"):
                 seconds = _unix(event["outage_until"]) - _unix(event["outage_since"])
                 yield source, _length("outage_until - outage_since", seconds), at
