@@ -44,6 +44,8 @@ LONGEST_FIRST = (
 LIVE_FIRST = (
     "tests/drill/test_drill.py",
     "tests/setups/test_real_etcd.py",
+    "tests/live/test_client_faults.py",
+    "tests/live/test_impact.py",
     "tests/live/test_stops.py",
     "tests/live/test_faults.py",
     "tests/monitoring_stacks/test_stacks.py",

@@ -28,7 +28,7 @@ class GatewayClient:
         self._credentials: dict[str, str] = {}
         self._session = aiohttp.ClientSession(
             connector=aiohttp.TCPConnector(
-                limit=0, ssl=_context(certificates) or True, force_close=True
+                limit=0, ssl=tls_context(certificates) or True, force_close=True
             ),
             timeout=aiohttp.ClientTimeout(total=None),
         )
@@ -87,7 +87,7 @@ class GatewayClient:
             raise LabError(f"{url} does not answer: {error}") from error
 
 
-def _context(certificates: Certificates | None) -> ssl.SSLContext | None:
+def tls_context(certificates: Certificates | None) -> ssl.SSLContext | None:
     if not certificates:
         return None
     context = ssl.create_default_context(cafile=certificates.ca)
@@ -101,7 +101,7 @@ async def open_stream(
     """Open a TCP or TLS connection with a small read buffer, for clients that read slowly."""
     at = urlsplit(url)
     return await asyncio.open_connection(
-        at.hostname, at.port, ssl=_context(certificates), limit=4096
+        at.hostname, at.port, ssl=tls_context(certificates), limit=4096
     )
 
 

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from etcdscope_lab.faults import (
+    applications,
     certificates,
     clients,
     crash_loop,
@@ -32,6 +33,7 @@ FAMILIES: Final = (
     identity,
     certificates,
     clients,
+    applications,
     data,
     host,
 )
