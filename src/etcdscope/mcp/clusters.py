@@ -13,7 +13,8 @@ from msgspec import Struct
 from etcdscope.api import check_settings
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError, SettingsError
-from etcdscope.model.public.contract import CheckObject, IncidentLine, VerdictWord
+from etcdscope.model.public.contract import BackupObject, CheckObject, IncidentLine, VerdictWord
+from etcdscope.surfaces.cluster_facts import distinct_versions
 from etcdscope.surfaces.tui.attached import AgentClient, AgentError
 from etcdscope.surfaces.view.handle import ONLY
 from etcdscope.surfaces.view.shapes import IncidentsObject, StoryObject
@@ -32,6 +33,8 @@ class ClusterListing(Struct, frozen=True):
     level: VerdictWord
     headline: str
     labels: dict[str, str]
+    versions: tuple[str, ...] = ()
+    backup: BackupObject | None = None
 
 
 class _Listings(Struct):
@@ -120,7 +123,9 @@ class PolledClusters:
             found = await self.check(key)
         except (SettingsError, EtcdError, OSError) as error:
             return ClusterListing(key, "unknown", str(error), labels)
-        return ClusterListing(key, found.verdict, found.summary, labels)
+        versions = distinct_versions(member.version for member in found.members)
+        backup = found.cluster.backup
+        return ClusterListing(key, found.verdict, found.summary, labels, versions, backup)
 
 
 def _is_selected(incident: IncidentLine, word: str) -> bool:

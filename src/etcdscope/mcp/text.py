@@ -1,22 +1,31 @@
 """Formats results as lines of text, which take fewer tokens than their JSON."""
 
+import time
 from collections.abc import Iterator
 
 from etcdscope.mcp.clusters import ClusterListing
 from etcdscope.model.public.contract import CheckObject, EvidenceObject, IncidentLine, MemberObject
-from etcdscope.model.public.reshaping import moment
+from etcdscope.model.public.received import backup_status
+from etcdscope.model.public.reshaping import moment, parse_iso_time
 from etcdscope.model.status import Service
 from etcdscope.model.text.formatting import certainty, numbered_steps, signal_label, size, value
+from etcdscope.surfaces.cluster_facts import distinct_versions, version_and_backup
 from etcdscope.surfaces.view.shapes import StoryObject
 
 
 def cluster_line(cluster: ClusterListing) -> str:
     labels = "".join(f" {name}={label}" for name, label in cluster.labels.items())
-    return f"{cluster.key} [{cluster.level}{labels}] {cluster.headline}"
+    facts = version_and_backup(cluster.versions, backup_status(cluster.backup), time.time())
+    line = f"{cluster.key} [{cluster.level}{labels}] {cluster.headline}"
+    return f"{line} ({facts})" if facts else line
 
 
 def check_lines(check: CheckObject) -> Iterator[str]:
     """Yield an overview first, so that a long runbook hides no other incident."""
+    versions = distinct_versions(member.version for member in check.members)
+    backup = backup_status(check.cluster.backup)
+    if facts := version_and_backup(versions, backup, parse_iso_time(check.at)):
+        yield facts
     yield from map(_member_line, check.members)
     yield from map(incident_line, check.incidents)
     for spot in check.blind_spots:

@@ -42,6 +42,7 @@ from etcdscope.surfaces.text import (
     section,
     title_line,
     verdict_line,
+    version_and_backup_lines,
 )
 
 # The last of the 24 rows is for the prompt. A pipe and a narrower terminal get the same text.
@@ -58,6 +59,7 @@ class _Shown(Struct, frozen=True, kw_only=True):
     steps: int
     evidence: int = 0
     title: bool = False
+    version_and_backup: bool = False
     gaps: bool = False
     doubt: bool = False
     alternatives: bool = False
@@ -118,6 +120,7 @@ def _one_fault(report: _Report) -> list[WrappedLine]:
         return more if report.fits(_screen(report, fault, more)) else shown
 
     shown = add(replace(shown, title=True))
+    shown = add(replace(shown, version_and_backup=True))
     shown = add(replace(shown, steps=len(steps)))
     shown = add(replace(shown, evidence=1))
     for count in _places_to_stop(steps, after=shown.steps):
@@ -171,7 +174,15 @@ def _screen(report: _Report, fault: Incident, shown: _Shown) -> list[WrappedLine
 
 def _several_faults(report: _Report) -> list[WrappedLine]:
     """Leave out no step of a fault, since those of the next one may depend on it."""
-    shown = _Shown(steps=0, evidence=1, doubt=True, alternatives=True, notices=True, notes=True)
+    shown = _Shown(
+        steps=0,
+        evidence=1,
+        version_and_backup=True,
+        doubt=True,
+        alternatives=True,
+        notices=True,
+        notes=True,
+    )
     lines = [*_head(report), EMPTY]
     for fault in report.faults:
         all_steps = replace(shown, steps=len(outline(fault.runbook).steps))
@@ -273,6 +284,8 @@ def _foot(report: _Report, shown: _Shown) -> list[WrappedLine]:
     verdict, room = report.verdict, report.columns - 2
     members = members_in_one_line(verdict, report.faults, room)
     lines = [line("  ", members)] if verdict.members else []
+    if shown.version_and_backup:
+        lines += version_and_backup_lines(verdict, report.at)
     for incident in report.incidents if shown.notes else ():
         if incident.accepted:
             lines += accepted_lines(incident)

@@ -9,6 +9,7 @@ from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.model.incident import Incident, Level, Verdict, needing_attention
 from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.text.formatting import certainty, clock, elapsed, subject_label
+from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.members import margin_and_quorum
 from etcdscope.surfaces.symbols import DIM, LEVELS, incident_sign
@@ -39,7 +40,7 @@ def heading(title: str, verdict: Verdict | None, right: Text, width: int) -> Tex
     if title:
         text.append(f"{title}  ")
     if verdict:
-        text.append(f"{verdict.cluster}  {verdict.version}", style=DIM)
+        text.append(f"{verdict.cluster}  {', '.join(versions_of(verdict))}", style=DIM)
     return spread(text, right, width)
 
 

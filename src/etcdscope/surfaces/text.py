@@ -35,6 +35,7 @@ from etcdscope.model.text.formatting import (
     subject_label,
     zone_name,
 )
+from etcdscope.surfaces.cluster_facts import version_and_backup, versions_of
 from etcdscope.surfaces.lines import (
     EMPTY,
     WrappedLine,
@@ -79,7 +80,7 @@ def check(
     ``began``: when it started.
     """
     how_to_expand = "" if verbose else "--verbose shows their steps"
-    lines = [verdict_line(verdict.level, verdict.sentence), *_cluster_facts(verdict), EMPTY]
+    lines = [verdict_line(verdict.level, verdict.sentence), *_cluster_facts(verdict, at), EMPTY]
     for incident in needing_attention(incidents):
         sign = SEVERITIES[incident.severity]
         repeated = verdict.sentence.startswith(incident.summary)
@@ -104,9 +105,14 @@ def check(
     return printed
 
 
-def check_fleet(verdicts: Mapping[str, Verdict], width: int | None = None) -> list[Text]:
-    """Return what ``check`` prints for several clusters."""
-    lines = (verdict_line(one.level, f"{name}: {one.sentence}") for name, one in verdicts.items())
+def check_fleet(verdicts: Mapping[str, Verdict], at: float, width: int | None = None) -> list[Text]:
+    """Return what ``check`` prints for several clusters: in a pipe, one line for each."""
+    lines = []
+    for name, verdict in verdicts.items():
+        title = verdict_line(verdict.level, f"{name}: {verdict.sentence}")
+        facts = version_and_backup(versions_of(verdict), verdict.backup, at)
+        suffix = (f" ({facts})" if facts else "", DIM)
+        lines.append(WrappedLine(title.head, Text.assemble(title.body, suffix)))
     return fold(lines, width)
 
 
@@ -124,15 +130,21 @@ def title_line(sign: Sign, sentence: str, style: str) -> WrappedLine:
     return WrappedLine(Text(f"{sign.shape} ", style), Text(sentence, style))
 
 
-def _cluster_facts(verdict: Verdict) -> list[WrappedLine]:
+def _cluster_facts(verdict: Verdict, at: float) -> list[WrappedLine]:
     known = [
         f"cluster {verdict.cluster}" if verdict.cluster else "",
-        f"etcd {verdict.version}" if verdict.version else "",
         f"term {verdict.term}" if verdict.term is not None else "",
         margin_and_quorum(verdict) if verdict.voters else "",
     ]
     text = " · ".join(filter(None, known))
-    return [line("  ", (text, DIM))] if text else []
+    return [*[line("  ", (text, DIM))] * bool(text), *version_and_backup_lines(verdict, at)]
+
+
+def version_and_backup_lines(verdict: Verdict, at: float) -> list[WrappedLine]:
+    """Return no line if nothing is known of the cluster, and nobody has named its backups."""
+    is_unmonitored = verdict.backup is None or verdict.backup.state == "not-monitored"
+    text = version_and_backup(versions_of(verdict), verdict.backup, at)
+    return [line("  ", (text, DIM))] if text and (verdict.members or not is_unmonitored) else []
 
 
 def accepted_lines(incident: Incident) -> list[WrappedLine]:

@@ -5,6 +5,7 @@ here, since cyclopts takes a quarter of the whole run to load and to read it.
 """
 
 import os
+import time
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -115,6 +116,6 @@ def print_verdicts(
             write_json(check_object(one.verdict, one.incidents, one.blind_spots, one.at, name))
     else:
         verdicts = {name: one.verdict for name, one in ranked}
-        write(lambda width: text.check_fleet(verdicts, width), colour)
+        write(lambda width: text.check_fleet(verdicts, time.time(), width), colour)
     codes = (one.verdict.exit_code(strict=strict) for _, one in ranked)
     return next(filter(None, codes), 0)

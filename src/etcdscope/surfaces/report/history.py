@@ -6,7 +6,7 @@ from typing import Final
 
 import numpy as np
 
-from etcdscope.model.incident import Event, Incident, warnings_and_critical
+from etcdscope.model.incident import Event, Incident, Verdict, warnings_and_critical
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
@@ -33,6 +33,7 @@ from etcdscope.surfaces.view.chart_data import (
     usual_step,
 )
 from etcdscope.surfaces.view.charts import BY_ID
+from etcdscope.surfaces.view.time_travel import verdict_at
 
 _NO_LIMIT: Final = -1  # in SQLite
 CHART_POINTS: Final = 400
@@ -64,7 +65,10 @@ class DatabaseGrowth:
 
 @dataclass(frozen=True)
 class ClusterHistory:
-    """``incidents``: as they were at the end of the span, but each at its highest severity."""
+    """``incidents``: as they were at the end of the span, but each at its highest severity.
+
+    ``last_verdict``: the one that held at the last observation in the span.
+    """
 
     name: str
     span: Interval
@@ -76,6 +80,7 @@ class ClusterHistory:
     figures: PeriodFigures | None = None
     figures_before: PeriodFigures | None = None
     quota_date: QuotaDate | None = None
+    last_verdict: Verdict | None = None
 
     def seconds_of(self, incident: Incident) -> float:
         """Return its time within the span; that of an open one up to the last observation."""
@@ -157,8 +162,10 @@ async def with_trends(
     if fullest and fullest.quota_ratio and fullest.quota_ratio < 1:
         sizes = fullest.in_use or fullest.last, fullest.last / fullest.quota_ratio
         date = await read_quota_date(archive, cluster.keys, min(fullest.last_at, end), *sizes)
+    was_observed = history.availability.last_observed is not None
     return replace(
         history,
+        last_verdict=await verdict_at(archive, cluster.keys, end) if was_observed else None,
         figures=await read_figures(archive, cluster.keys, history.span, len(own)),
         figures_before=await read_figures(archive, cluster.keys, before, len(earlier)),
         quota_date=date,

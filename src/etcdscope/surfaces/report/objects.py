@@ -5,9 +5,10 @@ from typing import Any
 
 from msgspec import Struct
 
-from etcdscope.model.public.contract import IncidentLine, latest_line
+from etcdscope.model.public.contract import BackupObject, IncidentLine, backup_object, latest_line
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment
+from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory
@@ -47,7 +48,10 @@ class TimelineEntryObject(Struct, frozen=True):
 
 
 class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """``availability``: the available share of the observed time; left out if there is none."""
+    """``availability``: the available share of the observed time; left out if there is none.
+
+    ``versions``, ``backup``: at the last observation in the period.
+    """
 
     name: str
     availability: float | None = None
@@ -61,6 +65,8 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
     figures: PeriodFigures | None = None
     figures_before: PeriodFigures | None = None
     quota_full: QuotaDateObject | None = None
+    versions: tuple[str, ...] = ()
+    backup: BackupObject | None = None
 
 
 class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -101,6 +107,8 @@ def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
         ),
         incidents=tuple(map(latest_line, cluster.incidents)),
         short_faults=short_faults(cluster.incidents),
+        versions=versions_of(cluster.last_verdict),
+        backup=backup_object(cluster.last_verdict),
         figures=cluster.figures,
         figures_before=cluster.figures_before,
         quota_full=_quota_date(cluster.quota_date) if cluster.quota_date else None,

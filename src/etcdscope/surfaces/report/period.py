@@ -14,6 +14,7 @@ from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
+from etcdscope.surfaces.report.last_state import last_state_blocks
 from etcdscope.surfaces.report.short_episodes import short_faults
 
 CHARTS: Final = ("db-size", "db-in-use", "wal-fsync-p99", "linearizable-read")
@@ -39,6 +40,7 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         yield TableBlock(columns, [_overview(one, zone) for one in clusters])
     for cluster in clusters:
         yield HeadingBlock(2, f"Cluster {cluster.name}")
+        yield from last_state_blocks(cluster, zone)
         yield HeadingBlock(3, "Availability")
         yield from availability_blocks(cluster.availability, zone)
         yield from _incidents(cluster, zone)

@@ -11,6 +11,7 @@ from etcdscope.model.incident import Incident, Level, MemberState
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, subject_label
 from etcdscope.surfaces import table
+from etcdscope.surfaces.cluster_facts import backup_text
 from etcdscope.surfaces.headline import cut, heading, headline, incident_row
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.symbols import BLIND, DIM
@@ -70,7 +71,17 @@ def head(cursor: Cursor, width: int) -> list[Text]:
         return [top, *trouble, Text(), Text("   Connecting to the cluster …", style=DIM)]
     current = () if snapshot.stale else snapshot.incidents
     verdict = headline(snapshot.verdict, current, cursor.at, width)
-    return [top, *trouble, *verdict, *traffic.figures(snapshot, width)]
+    backup = "" if snapshot.stale else backup_text(snapshot.verdict.backup, snapshot.at)
+    return [top, *trouble, *_with_fact(verdict, backup, width), *traffic.figures(snapshot, width)]
+
+
+def _with_fact(lines: Sequence[Text], fact: str, width: int) -> list[Text]:
+    """Add it to the last line, or in a line of its own if it does not fit there."""
+    *first, last = lines
+    if not fact:
+        return [*lines]
+    joined = last + Text(f" · {fact}" if last.plain.strip() else fact, DIM)
+    return [*first, joined] if joined.cell_len <= width else [*lines, Text(f"   {fact}", DIM)]
 
 
 def members(snapshot: ClusterSnapshot, width: int) -> list[Row]:

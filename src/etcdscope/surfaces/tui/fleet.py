@@ -8,6 +8,7 @@ from rich.text import Text
 from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.model.incident import Level, Verdict, needing_attention
 from etcdscope.model.text.formatting import join_with_and, share
+from etcdscope.surfaces.cluster_facts import backup_cell, versions_of
 from etcdscope.surfaces.headline import cut, heading, spread
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, slowest
 from etcdscope.surfaces.symbols import DIM, LEVELS, WORST_FIRST
@@ -22,6 +23,8 @@ LAST = 60.0  # seconds of the sparkline
 MIN_SCALE = 0.02
 MOST_GROUPS = 3
 LONGEST_LEADER = 15  # an IPv4 address
+# A narrower screen needs all its room for the verdict.
+FACTS_WIDTH, SPARKLINE_WIDTH = 100, 120
 
 
 def head(cursor: Cursor, clusters: Sequence[Cursor], width: int) -> list[Text]:
@@ -62,19 +65,19 @@ def _failing_together(clusters: Sequence[Cursor]) -> Iterator[str]:
 
 def rows(clusters: Iterable[Cursor], words: str, width: int) -> list[Row]:
     """Return one row a cluster, sorted by severity and name."""
-    wide = width >= 120
     chosen = [s for s in clusters if matches(words, _searchable(s))]
     chosen.sort(key=lambda s: (_rank(s.snapshot), s.timeline.name))
     leaders = (len(_leader(s.snapshot.verdict)) for s in chosen if s.snapshot)
     room = min(max([8, *leaders]), LONGEST_LEADER)
     side = f"{'MARGIN':8} {'LEADER':{room}} {'QUOTA':>5} "
-    side += f" {'RESPONSE TIME, 1 MIN':20} {'VERSION':8}" if wide else ""
+    side += f" {'RESPONSE TIME, 1 MIN':20}" if width >= SPARKLINE_WIDTH else ""
+    side += f" {'VERSION':8} {'BACKUP':13} " if width >= FACTS_WIDTH else ""
     top = spread(Text(f"   {'CLUSTER':16} ", DIM), Text(side, DIM), width)
     if not chosen:
         return plain(top, Text(f"   Nothing matches {words}.", DIM))
     return [
         Row(top),
-        *(Row(_row(s, width, room, wide=wide), CLUSTER + s.timeline.name) for s in chosen),
+        *(Row(_row(s, width, room), CLUSTER + s.timeline.name) for s in chosen),
     ]
 
 
@@ -91,7 +94,7 @@ def _rank(snapshot: ClusterSnapshot | None) -> int:
     return WORST_FIRST.index(snapshot.verdict.level if snapshot else Level.UNKNOWN)
 
 
-def _row(cursor: Cursor, width: int, leader: int, *, wide: bool) -> Text:
+def _row(cursor: Cursor, width: int, leader: int) -> Text:
     snapshot, name = cursor.snapshot, cursor.timeline.name
     if snapshot is None or snapshot.stale:
         text = cursor.timeline.trouble or (
@@ -106,10 +109,10 @@ def _row(cursor: Cursor, width: int, leader: int, *, wide: bool) -> Text:
         Text().append_text(_margin(verdict)).append(f" {_end(_leader(verdict), leader):{leader}} ")
     )
     side.append(f"{_quota(verdict):>5} ")
-    if wide:
-        side.append(" ").append_text(_response_times(cursor.timeline, snapshot)).append(
-            f" {verdict.version:8}"
-        )
+    if width >= SPARKLINE_WIDTH:
+        side.append(" ").append_text(_response_times(cursor.timeline, snapshot))
+    if width >= FACTS_WIDTH:
+        side.append(f" {_version(verdict):8} {backup_cell(verdict.backup, snapshot.at):13} ")
     room = width - left.cell_len - side.cell_len - 1
     summary = verdict.sentence
     if verdict.level is Level.OK and len(summary) > room:
@@ -127,6 +130,12 @@ def _margin(verdict: Verdict) -> Text:
     full = max(verdict.voters - verdict.quorum, verdict.margin)
     style = "" if verdict.margin or verdict.level is Level.OK else "yellow"
     return Text(f"{'●' * verdict.margin + '○' * (full - verdict.margin):8.8}", style)
+
+
+def _version(verdict: Verdict) -> str:
+    """Return the oldest version, with a plus if some members are newer."""
+    versions = versions_of(verdict)
+    return versions[0] + "+" * (len(versions) > 1) if versions else "–"
 
 
 def _leader(verdict: Verdict) -> str:

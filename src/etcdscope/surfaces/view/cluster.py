@@ -13,6 +13,7 @@ from etcdscope.model.incident import Incident, MemberState, Verdict, needing_att
 from etcdscope.model.public.contract import (
     BlindSpotLine,
     IncidentLine,
+    backup_object,
     blind_spot_line,
     data_agreed,
 )
@@ -26,6 +27,7 @@ from etcdscope.model.signal import (
 from etcdscope.model.timeseries.trend import forecast_quota
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.vitals import VitalSign
+from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_lines import incident_line
 from etcdscope.surfaces.view.members import chips, links, members
@@ -162,6 +164,8 @@ class ClusterPresenter:
             "leader_since": since,
             "term": verdict.term if verdict else None,
             "version": (verdict.version if verdict else "") or None,
+            "versions": versions_of(verdict),
+            "backup": None if trouble else backup_object(verdict),
             "db_size": largest.db_bytes if largest else None,
             "db_in_use": largest.db_in_use_bytes if largest else None,
             "quota": largest.quota_bytes if largest else None,

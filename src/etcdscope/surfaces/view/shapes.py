@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from etcdscope.model.high_value import HighValue
 from etcdscope.model.public.contract import (
+    BackupObject,
     BlindSpotLine,
     DataAgreedObject,
     EvidenceObject,
@@ -113,6 +114,7 @@ class ClusterFields(Struct, frozen=True, kw_only=True):
     ``leader_since``: elected at this time or earlier. ``latency``: the slowest linearizable read of
     any member, sixty values of two seconds each, oldest first. ``db_size``, ``db_in_use``: of the
     member with the largest database. ``former_names``: earlier keys, which still work in URLs.
+    ``versions``: those of all members, the oldest first.
     """
 
     key: str
@@ -136,6 +138,8 @@ class ClusterFields(Struct, frozen=True, kw_only=True):
     judged_at: float | None
     former_names: tuple[str, ...] = ()
     headline_incident: HeadlineIncidentObject | None = None
+    versions: tuple[str, ...] = ()
+    backup: BackupObject | None = None
 
 
 class SummaryObject(ClusterFields, frozen=True, kw_only=True):

@@ -20,7 +20,7 @@ from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.cluster import Member, Role
-from etcdscope.model.incident import Incident, MemberState
+from etcdscope.model.incident import Event, Incident, MemberState, Verdict
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
@@ -103,11 +103,31 @@ def _runs(evaluations: Sequence[Evaluation]) -> list[list[Evaluation]]:
 
 async def members_at(archive: HistoryReader, name: str, at: float) -> Sequence[MemberState]:
     """Return the members of the last verdict that was reported by that time."""
+    reported = await verdict_at(archive, [name], at)
+    return reported.members if reported else ()
+
+
+async def verdict_at(archive: HistoryReader, stored_as: Sequence[str], at: float) -> Verdict | None:
+    """Return the last verdict with members that was reported by that time."""
+    found = [event for name in stored_as if (event := await _verdict_event(archive, name, at))]
+    return max(found, key=lambda event: event.at).verdict if found else None
+
+
+async def _verdict_event(archive: HistoryReader, name: str, at: float) -> Event | None:
     for limit in EVENTS_SEARCHED:
         for event in reversed(await archive.events(name, 0.0, at + 0.001, limit)):
             if event.verdict and event.verdict.members:
-                return event.verdict.members
-    return ()
+                return event
+    return None
+
+
+async def with_reported_backup(
+    state: State, archive: HistoryReader, stored_as: Sequence[str]
+) -> State:
+    """Take the backup from the verdict of that time, because the samples do not have it."""
+    reported = await verdict_at(archive, stored_as, state.window.now)
+    backup = reported.backup if reported else None
+    return replace(state, verdict=state.verdict and replace(state.verdict, backup=backup))
 
 
 def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> State:

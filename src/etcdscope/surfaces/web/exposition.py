@@ -47,6 +47,7 @@ class _Agent(Collector):
         )
         yield from _verdicts(self.states)
         yield from _members({name: s.verdict for name, s in self.states.items() if s.verdict})
+        yield from _backups(self.states)
         yield _gauge(
             "etcdscope_incident_open",
             "1 for each open incident.",
@@ -136,6 +137,34 @@ def _members(verdicts: Mapping[str, Verdict]) -> Iterator[Metric]:
         "1 for the member that leads the cluster.",
         labels,
         ((values, float(member.id == verdict.leader)) for values, member, verdict in members),
+    )
+    yield _gauge(
+        "etcdscope_member_info",
+        "Always 1; the labels hold the member's version.",
+        (*labels, "version"),
+        (((*values, member.version), 1.0) for values, member, _ in members if member.version),
+    )
+
+
+def _backups(states: Mapping[str, State]) -> Iterator[Metric]:
+    backups = {
+        name: s.verdict.backup for name, s in states.items() if s.verdict and s.verdict.backup
+    }
+    yield _gauge(
+        "etcdscope_backup_monitored",
+        "1 if the agent checks backup files or CronJobs of the cluster.",
+        ("cluster",),
+        (((name,), float(one.state != "not-monitored")) for name, one in backups.items()),
+    )
+    yield _gauge(
+        "etcdscope_backup_last_good_timestamp_seconds",
+        "When the last good backup was saved; 0: there is none.",
+        ("cluster",),
+        (
+            ((name,), one.last_good_at or 0.0)
+            for name, one in backups.items()
+            if one.state in ("found", "none")
+        ),
     )
 
 

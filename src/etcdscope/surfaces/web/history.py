@@ -305,11 +305,13 @@ class HistoryHandlers:
         interval = start.window.interval
         if recorded := await time_travel.recorded_before(archive, stored_as, when, interval):
             state = await asyncio.to_thread(time_travel.rebuilt, start, recorded, incidents)
+            state = await time_travel.with_reported_backup(state, archive, stored_as)
             return msgspec.json.encode(presenter.whole(state, as_of=when, rebuilt_from="sweeps"))
         samples = await time_travel.sampled(archive, stored_as, when, start.window)
         if not samples:
             raise Refusal(404, f"{_NO_DATA} The agent was not running, or the history has expired.")
         state = time_travel.from_samples(start, samples, incidents, when)
+        state = await time_travel.with_reported_backup(state, archive, stored_as)
         return msgspec.json.encode(presenter.whole(state, as_of=when, rebuilt_from="samples"))
 
 

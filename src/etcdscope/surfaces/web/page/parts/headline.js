@@ -3,6 +3,7 @@ import { html, memo, useMemo, useRef } from "../lib/dom.js";
 import { useNow } from "../lib/clock.js";
 import { certainty, elapsed, share, unix, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
+import { ClusterFacts } from "./cluster_facts.js";
 import { marginText, Pips } from "./pips.js";
 import { prose } from "./prose.js";
 import { Level } from "./sign.js";
@@ -26,6 +27,7 @@ export const Headline = memo(({ cluster, incident, at }) => {
       <span class="margin-label">quorum</span>
       <${Pips} cluster=${cluster} />
       <span class="margin-say"><strong class="tnum">margin ${cluster.margin ?? "?"}</strong>${!/tolerates/i.test(cluster.headline) && html`<span>${marginText(cluster.margin)}</span>`}</span>
+      <${ClusterFacts} cluster=${cluster} />
     </div>
     ${incident && html`<${About} incident=${incident} cluster=${cluster.key} at=${at} />`}
     <${Announced} text=${cluster.headline} news=${`${cluster.level} ${incident?.cause}`} silent=${Boolean(at)} />

@@ -6,6 +6,7 @@ import { matchersOfAll, silenceOf, useSilences } from "../lib/silences.js";
 import { useStore } from "../lib/store.js";
 import { Age } from "../parts/age.js";
 import { Bar } from "../parts/bar.js";
+import { RowFacts, versionsOf } from "../parts/cluster_facts.js";
 import { Cause } from "../parts/evidence.js";
 import { Announced } from "../parts/headline.js";
 import { toneOf } from "../parts/high_values.js";
@@ -55,7 +56,7 @@ export function View({ query }) {
         </select></label>`}
       <span class="faint tnum" role="status">${shown.length === all.length ? plural(all.length, "cluster") : `${shown.length} of ${all.length}`}</span>
     </div>
-    <div class="row fleet-heads" aria-hidden="true"><span></span><span>cluster</span><span>verdict</span><span>quorum</span><span class="wide">leader</span><span>quota usage</span><span>read latency</span><span class="wide last">version</span></div>
+    <div class="row fleet-heads" aria-hidden="true"><span></span><span>cluster</span><span>verdict</span><span>quorum</span><span class="wide">leader</span><span>quota usage</span><span class="wide">read latency</span><span class="last">version, backup</span></div>
     ${!shown.length && html`<${Empty} title="No matching cluster.">Change the filter “${text}”.<//>`}
     ${groups.map(([name, list]) => html`<section key=${name} class="fleet-group" aria-label=${name || "Clusters"}>
       ${name && html`<h2>${name}<span class="faint tnum"> ${list.length}</span></h2>`}
@@ -78,7 +79,7 @@ const sorted = (list) => list.sort((a, b) => byLevel(a, b) || (a.margin ?? 0) - 
 
 function fits(one, text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  const fields = [one.key, one.name, one.version, one.headline, one.level, one.headline_incident?.cause, ...Object.entries(one.labels ?? {}).flat(), ...Object.entries(one.labels ?? {}).map((pair) => pair.join("="))];
+  const fields = [one.key, one.name, ...versionsOf(one), one.headline, one.level, one.headline_incident?.cause, ...Object.entries(one.labels ?? {}).flat(), ...Object.entries(one.labels ?? {}).map((pair) => pair.join("="))];
   const all = fields.join(" ").toLowerCase();
   return words.every((word) => all.includes(word));
 }
@@ -171,6 +172,6 @@ const Row = memo(({ cluster, silenced }) => {
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
     <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} tone=${toneOf(cluster.members ?? [], "quota")} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum" title=${`The quota is full around ${day(fullAt(cluster))}`}>${elapsed(fullAt(cluster) - cluster.judged_at)} left</span>` : ""}</span>
     <span class="row-latency tnum"><${Spark} values=${cluster.latency} label="Latency of linearizable reads" />${known(latency) ? millis(latency) : "–"}</span>
-    <span class="row-version tnum">${cluster.version}</span>
+    <${RowFacts} cluster=${cluster} />
   </li>`;
 });
