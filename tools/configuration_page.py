@@ -9,6 +9,7 @@ from pathlib import Path
 from etcdscope.cli.configuration.acceptances import AcceptOptions
 from etcdscope.cli.configuration.file_sd import FileSdOptions
 from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
+from etcdscope.cli.configuration.silences import SilenceOptions
 from etcdscope.cli.configuration.tables import key_of
 from etcdscope.cli.configuration.thresholds import unit_of
 from etcdscope.cli.flags.access import Cluster
@@ -35,6 +36,7 @@ def page() -> str:
         file_sd=_table(properties_of(FileSdOptions)),
         receivers=_table(properties_of(*ROUTED_KINDS)),
         accept=_table(properties_of(AcceptOptions)),
+        silences=_table(properties_of(SilenceOptions)),
         inherited=", ".join(f"`{key_of(name)}`" for name in inherited),
         need_restart=", ".join(f"`{key_of(name)}`" for name in NEED_RESTART),
         limits="\n".join(map(_thresholds, detectors)),

@@ -41,6 +41,10 @@ def chat(matchers):
         (chat("severity=info"), "its destinations start at warning"),
         (chat("cause=~member-down|quorum-lots"), "there is no cause quorum-lots"),
         (chat("cause=~member-*"), 'write cause=~"member-.*"'),
+        (
+            "[silences.night]\nmatchers = 'cluster=prdo'\nevery = 'Sun'\ntimezone = 'UTC'",
+            "silences.night: no known cluster satisfies",
+        ),
         ("[limits.quota-near]\nwarning = 80", "ratio from 0 to 1; for 80 %, write 0.8"),
         ("limits.quota-near.critical = 95", "clusters.prod.limits.quota-near.critical = 95"),
         ("[limits.wal-fsync-slow]\nwarning = 200", "is a number of seconds"),

@@ -52,6 +52,25 @@ async def test_an_incident_is_silenced_and_the_silence_is_expired(pages, token):
         assert (silence["state"], silence["comment"]) == ("expired", COMMENT)
 
 
+async def test_a_recurring_silence_is_created_in_the_zone_of_the_browser(pages):
+    async with (
+        agent("127.0.0.1:1") as served,
+        pages.at(served.url + "/", "#/silences", timezone_id="Europe/Berlin") as look,
+    ):
+        page = look.page
+        await page.get_by_label("Matchers").fill("cluster=default")
+        await page.get_by_label("Duration").select_option(label="Recurring")
+        await page.get_by_label("Comment").fill("patches")
+        await page.get_by_label("Every").fill("Sun 22:00")
+        await page.get_by_role("button", name="Create silence").click()
+        await look.sees("is not a recurring window")
+        await page.get_by_label("Every").fill("Sun 22:00-06:00")
+        await page.get_by_role("button", name="Create silence").click()
+
+        await look.sees("Every Sun 22:00-06:00 (Europe/Berlin)", "22:00:00")
+        assert not await look.barriers()
+
+
 async def test_an_accepted_incident_is_shown_with_its_reason(pages, tmp_path):
     config = tmp_path / "etcdscope.toml"
     async with Lab.start(EXPIRING) as lab:

@@ -3,15 +3,18 @@
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import aiohttp
+import msgspec
 import pytest
 from tests.sinks.fakes import AT, FakeClock
 
+from etcdscope.model.public.reshaping import moment
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.tracking import ClusterLabels
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.web.control import AgentControl
 from etcdscope.surfaces.web.server import serving
+from etcdscope.surfaces.web.silences import NewSilence
 
 NEW = {"matchers": ["cluster=prod"], "seconds": 60, "comment": "work"}
 
@@ -71,6 +74,11 @@ async def test_the_content_type_of_an_html_form_is_refused():
         ({"seconds": None}, "either seconds or ends_at"),
         ({"seconds": None, "ends_at": AT - 1}, "must end in the future"),
         ({"seconds": None, "ends_at": AT * 1000}, "ends_at:"),
+        ({"every": "Sun 22:00-06:00"}, "needs a timezone"),
+        ({"every": "", "timezone": "UTC"}, "is not a recurring window"),
+        ({"every": "Sun", "timezone": "Europe/Berln"}, "write Europe/Berlin"),
+        ({"every": "Mon", "timezone": "UTC"}, "before its first window"),
+        ({"timezone": "UTC"}, "Give every as well"),
     ],
 )
 async def test_an_invalid_silence_is_refused(changes, complaint):
@@ -111,3 +119,20 @@ async def test_a_silence_says_whether_it_selects_any_cluster(matchers, selects):
         _, body = await call(url, body=NEW | {"matchers": [matchers]})
 
     assert body["silences"][0]["selects_cluster"] is selects
+
+
+async def test_a_recurring_silence_is_listed_with_its_next_window():
+    recurrence = {"every": "Sun 22:00-06:00", "timezone": "Europe/Berlin"}
+    async with agent() as (url, _):
+        _, body = await call(url, body=NEW | recurrence | {"seconds": None})
+
+    (one,) = body["silences"]
+    assert (one["state"], one["recurrence"]) == ("pending", recurrence | {"until": None})
+    assert moment(one["starts_at"]) == "2026-11-22T21:00:00.000Z"
+    assert moment(one["ends_at"]) == "2026-11-23T05:00:00.000Z"
+
+
+def test_a_single_silence_is_sent_without_the_fields_that_older_agents_refuse():
+    sent = msgspec.to_builtins(msgspec.convert(NEW, NewSilence))
+
+    assert sent.keys() == NEW.keys()

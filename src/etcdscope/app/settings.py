@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from etcdscope.model.incident import Incident
     from etcdscope.prometheus.client import PrometheusAccess
     from etcdscope.sinks.receivers import ReceiverOptions
+    from etcdscope.sinks.silences import Silence
     from etcdscope.sources.logs.opened import LogSettings
     from etcdscope.sources.prometheus.clusters import ScrapedCluster
     from etcdscope.sources.prometheus.selectors import Scope
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 _NOT_OF_POLLING = frozenset({
     "data_dir", "history_from", "record", "listen", "token", "write_token", "receivers",
     "external_url", "registry", "also", "prometheus", "shares", "own_health", "workers", "agents",
-    "limits", "acceptances", "labels", "discovers", "problems", "partner",
+    "limits", "acceptances", "labels", "discovers", "problems", "partner", "silences",
 })  # fmt: skip
 
 
@@ -100,6 +101,7 @@ class Settings:
     token: str = field(default="", repr=False)
     write_token: str = field(default="", repr=False)
     receivers: tuple["ReceiverOptions", ...] = ()
+    silences: tuple["Silence", ...] = ()
     external_url: str = ""
     partner: str = ""  # the URL of the other agent of a pair
     logs: tuple["LogSettings", ...] = ()

@@ -114,6 +114,7 @@ def reconfigure_outbox(outbox: "Outbox", settings: Settings) -> None:
     for one in settings.clusters:
         outbox.describe(ClusterLabels(one.name, one.labels))
     outbox.router.external_url = settings.external_url
+    outbox.router.silences.configured = settings.silences
     if outbox.pairing:
         outbox.pairing.partner.client.use_token(settings.token)
 
@@ -130,6 +131,7 @@ def make_outbox(settings: Settings, clock: Clock, *, serves: bool) -> "Outbox":
         log.error("%s. Notifications wait in memory until the next start.", error)  # noqa: TRY400
         outbox = Outbox(queues, clock)
     outbox.router.external_url = settings.external_url
+    outbox.router.silences.configured = settings.silences
     if settings.partner:
         from etcdscope.app.partner import HttpPartner
 

@@ -21,7 +21,10 @@ EXAMPLES: Final = {
         "--config etcdscope.toml",
     ),
     "silence": ("add member=m2 --for 2h --comment 'New disk'", "list"),
-    "silence add": ("member=m2 --for 2h --comment 'New disk'",),
+    "silence add": (
+        "member=m2 --for 2h --comment 'New disk'",
+        "env=lab --every 'Sun 22:00-06:00' --timezone UTC -c Patching",
+    ),
     "silence list": ("cluster=prod",),
     "silence query": ("cluster=prod",),
     "silence expire": ("ID",),

@@ -2,14 +2,13 @@
 
 import difflib
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date
 from fnmatch import fnmatchcase
 from typing import Final
 
-from etcdscope.cli.configuration.tables import Table, WrongKeyError, known, options
+from etcdscope.cli.configuration.tables import Table, at_key, known, options
 from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.acceptance import Acceptance
@@ -58,27 +57,19 @@ def _read(name: str, table: Table, earlier_matchers: int) -> Acceptance:
     if isinstance(until := table.get("until"), date):
         table = {**table, "until": until.isoformat()}
     given = options(table, AcceptOptions, where)
-    with _at_key(name, "cause"):
+    with at_key(ACCEPT, name, "cause"):
         causes = frozenset(cause for word in given.cause or (name,) for cause in _causes(word))
-    with _at_key(name, "reason"):
+    with at_key(ACCEPT, name, "reason"):
         reason = _reason(given.reason)
-    with _at_key(name, "matchers"):
+    with at_key(ACCEPT, name, "matchers"):
         matchers = parse_matchers(given.matchers, MAX_MATCHERS - earlier_matchers)
-    with _at_key(name, "severity"):
+    with at_key(ACCEPT, name, "severity"):
         severity = _severity(given.severity)
-    with _at_key(name, "until"):
+    with at_key(ACCEPT, name, "until"):
         end = _end(given.until) if given.until else None
     return Acceptance(
         causes=causes, reason=reason, severity=severity, matchers=matchers, until=end, name=name
     )
-
-
-@contextmanager
-def _at_key(name: str, key: str) -> Iterator[None]:
-    try:
-        yield
-    except SettingsError as error:
-        raise WrongKeyError(f"in {ACCEPT}.{name}.{key}: {error}", (ACCEPT, name, key)) from None
 
 
 def skipped(words: Sequence[str]) -> tuple[Acceptance, ...]:

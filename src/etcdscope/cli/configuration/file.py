@@ -8,12 +8,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from etcdscope.cli.configuration.acceptances import ACCEPT, read_acceptances
 from etcdscope.cli.configuration.clusters import ClusterTable, has_address, read_cluster_table
 from etcdscope.cli.configuration.discovery import Discovery, discover
 from etcdscope.cli.configuration.file_sd import FILE_SD, FileSource, read_source
+from etcdscope.cli.configuration.silences import SILENCES, read_silence
 from etcdscope.cli.configuration.tables import (
     NAME,
     Keys,
@@ -30,7 +31,19 @@ from etcdscope.model.acceptance import Acceptance
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 
-SECTIONS: Final = ("agent", "defaults", "clusters", FILE_SD, "receivers", "limits", ACCEPT)
+if TYPE_CHECKING:
+    from etcdscope.sinks.silences import Silence
+
+SECTIONS: Final = (
+    "agent",
+    "defaults",
+    "clusters",
+    FILE_SD,
+    "receivers",
+    "limits",
+    ACCEPT,
+    SILENCES,
+)
 AGENT: Final = ("agent",)
 DEFAULTS: Final = ("defaults",)
 MAX_BYTES: Final = 4 * 2**20
@@ -53,6 +66,7 @@ class Configuration:
     discovery: Discovery = field(default_factory=Discovery)
     limits: Thresholds = field(default_factory=dict)
     acceptances: Mapping[str, Acceptance] = field(default_factory=dict)
+    silences: Mapping[str, "Silence"] = field(default_factory=dict)
     agent: Table = field(default_factory=dict)
     receivers: Mapping[str, Table] = field(default_factory=dict)
     path: Path | None = None
@@ -195,6 +209,9 @@ def parse(path: Path | None) -> Configuration:
             },
             limits=overridden(limits, defaults.limits),
             acceptances=read_acceptances(named_tables(raw, ACCEPT)),
+            silences={
+                name: read_silence(name, one) for name, one in named_tables(raw, SILENCES).items()
+            },
             agent=converted(raw.get("agent", {}), dict[str, Any], ("agent",)),
             receivers=named_tables(raw, "receivers"),
         )

@@ -2,7 +2,8 @@
 
 import difflib
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar, get_args, get_origin
@@ -32,6 +33,15 @@ class WrongKeyError(SettingsError):
     def __init__(self, message: str, keys: Keys) -> None:
         super().__init__(message)
         self.keys = keys
+
+
+@contextmanager
+def at_key(*keys: str) -> Iterator[None]:
+    """Attribute an error of the block to this key."""
+    try:
+        yield
+    except SettingsError as error:
+        raise WrongKeyError(f"in {'.'.join(keys)}: {error}", keys) from None
 
 
 def named_tables(raw: Table, section: str) -> dict[str, dict[str, Any]]:

@@ -27,7 +27,7 @@ _PLACEHOLDER: Final = re.compile(
 
 
 def file_warnings(file: Configuration) -> Iterator[str]:
-    """Yield the warnings about placeholders, labels, thresholds and accepted causes."""
+    """Yield the warnings about placeholders, labels, thresholds, accepted causes and silences."""
     for keys in dict.fromkeys(_with_placeholder(tomllib.loads(file.text), ())):
         yield (
             f"{'.'.join(keys)} contains a placeholder such as ${{VARIABLE}}, which is used as it is"
@@ -44,6 +44,14 @@ def file_warnings(file: Configuration) -> Iterator[str]:
         inherited = file.table_of(where.removeprefix("clusters.")).limits
         yield from (f"{where}.limits.{one}" for one in threshold_warnings(table.limits, inherited))
     yield from _acceptance_warnings(file)
+    yield from _silence_warnings(file)
+
+
+def _silence_warnings(file: Configuration) -> Iterator[str]:
+    clusters = [KnownCluster(name, one.labels or {}) for name, one in file.clusters.items()]
+    for name, silence in file.silences.items():
+        for warning in matcher_warnings(silence.matchers, clusters or None):
+            yield f"silences.{name}: {warning}"
 
 
 def _acceptance_warnings(file: Configuration) -> Iterator[str]:

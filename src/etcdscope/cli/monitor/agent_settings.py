@@ -165,7 +165,11 @@ def agent_settings(
         *([DEFAULTS] if suspects else []),
     ):
         settings, notices = settings_of(cluster, file=file, record=record, fleet=True)
-    settings = replace(settings, receivers=receivers_of(receivers, file, environ))
+    settings = replace(
+        settings,
+        receivers=receivers_of(receivers, file, environ),
+        silences=tuple(file.silences.values()),
+    )
     verify_receivers(settings.receivers, file)
     with file.locating(AGENT):
         if agent.agents and (file.clusters or cluster.given.keys() - {"config"}):
@@ -177,6 +181,8 @@ def agent_settings(
             raise SettingsError(
                 "--agents sends no notifications; move [receivers] to those agents."
             )
+        if agent.agents and file.silences:
+            raise SettingsError("--agents sends no notifications; move [silences] to those agents.")
         settings = _with_options(settings, agent, environ)
     return settings, (
         *notices,

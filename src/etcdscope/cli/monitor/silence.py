@@ -1,6 +1,7 @@
 """silence add, list, expire, run and close."""
 
 import getpass
+import re
 import shutil
 import signal
 import subprocess
@@ -8,6 +9,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from datetime import tzinfo
 from pathlib import Path
 from typing import Annotated, Final
 from urllib.parse import quote
@@ -25,6 +27,7 @@ from etcdscope.cli.terminal.output import notice, write_json
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import is_time_of_day, parse_moment
+from etcdscope.inputs.weekly_windows import parse_days_and_times, parse_regional_zone
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.matchers import parse_matchers
@@ -37,6 +40,7 @@ silence = App(name="silence", help="Stops the notifications of matching incident
 LOCAL_AGENT: Final = ConfiguredAgent()
 DURATION: Final = "1h"
 _LATE_START_SECONDS: Final = 3600.0
+_WEEKDAY_AND_TIME: Final = re.compile(r"(mon|tue|wed|thu|fri|sat|sun)[a-z]*( [0-9:-]+)?")
 Matchers = Annotated[
     str,
     Parameter(
@@ -58,11 +62,24 @@ def add(
     *matchers: Matchers,
     comment: Comment,
     duration: Annotated[
-        str | None, Parameter(name=_FOR, help=f"Duration of the silence. Default: {DURATION}.")
+        str | None,
+        Parameter(
+            name=_FOR, help=f"Duration of the silence. Default: {DURATION}, unless it recurs."
+        ),
     ] = None,
     start: Annotated[str | None, Parameter(help="When the silence starts. Default: now.")] = None,
     end: Annotated[
         str | None, Parameter(help="When the silence ends, such as 18:00 or 2026-01-31T06:00.")
+    ] = None,
+    every: Annotated[
+        str | None,
+        Parameter(
+            help="Silence only in these recurring windows, such as 'Sun 22:00-06:00'. They go on"
+            " until --end, the end of --for, or `silence expire`."
+        ),
+    ] = None,
+    timezone: Annotated[
+        str | None, Parameter(help="The time zone of --every, such as Europe/Berlin or UTC.")
     ] = None,
     author: Author = None,
     json: AsJson = False,
@@ -75,13 +92,16 @@ def add(
     if duration and end:
         raise SettingsError("Give either --for or --end.")
     new = _new(matchers, comment, author, duration or DURATION)
-    now = time.time()
+    now, zone = time.time(), _zone_of_windows(every, timezone)
+    if zone:
+        seconds = new.seconds if duration else None
+        new = replace(new, every=every, timezone=str(zone), seconds=seconds)
     if start:
-        new = replace(new, starts_at=_start(start, now))
+        new = replace(new, starts_at=_start(start, now, zone))
     if end:
         # 22:00 to 06:00 is one night, but a duration counts from now.
         after = new.starts_at if is_time_of_day(end) else None
-        ends_at = parse_moment(end, "--end", after or now, ahead=True)
+        ends_at = parse_moment(end, "--end", after or now, zone=zone, ahead=True)
         new = replace(new, seconds=None, ends_at=ends_at)
     created = _create(agent, new)
     if json:
@@ -232,16 +252,35 @@ def _author(given: str | None) -> str:
     return ""
 
 
-def _start(text: str, now: float) -> float:
+def _zone_of_windows(every: str | None, timezone: str | None) -> tzinfo | None:
+    """Check --every and --timezone. The zone also applies to --start and --end."""
+    if every is None:
+        if timezone is not None:
+            raise SettingsError("--timezone is for a recurring silence; give --every as well.")
+        return None
+    parse_days_and_times(every)
+    if not timezone:
+        raise SettingsError("--every needs --timezone, such as Europe/Berlin or UTC.")
+    return parse_regional_zone(timezone)
+
+
+def _start(text: str, now: float, zone: tzinfo | None) -> float:
     """Parse --start. A time of day that has only just passed means today, not tomorrow."""
     after = now - _LATE_START_SECONDS if is_time_of_day(text) else now
-    return parse_moment(text, "--start", after, ahead=True)
+    if _WEEKDAY_AND_TIME.fullmatch(text.strip().lower()):
+        raise SettingsError(
+            f"--start {text} has no date. For a silence that recurs, use --every 'Sun 22:00-06:00'"
+            " with --timezone."
+        )
+    return parse_moment(text, "--start", after, zone=zone, ahead=True)
 
 
 def _create(agent: AgentFlags, new: NewSilence) -> SilencesObject:
     created = run(agent.request("POST", "/silences", new, SilencesObject))
     one = created.silences[0]
     span = f"from {_local(one.starts_at)} to {_local(one.ends_at)}"
+    if one.recurrence:
+        span = f"{_recurrence(one)}, {'now' if one.state == 'active' else 'first'} {span}"
     notice(f"{', '.join(one.matchers)} is silenced {span}.")
     for incident in one.incidents:
         state = (
@@ -286,11 +325,21 @@ def _exit_code(response: SilencesObject) -> int:
 
 
 def _table(silences: Sequence[SilenceObject]) -> Iterator[str]:
-    rows = [("ID", "STATE", "MATCHERS", "ENDS", "CREATED BY", "COMMENT")]
+    recurs = any(one.recurrence for one in silences)
+    rows = [("ID", "STATE", "MATCHERS", "ENDS", *["RECURS"] * recurs, "CREATED BY", "COMMENT")]
     for one in silences:
-        matchers = ", ".join(one.matchers)
-        rows.append((one.id, one.state, matchers, _local(one.ends_at), one.created_by, one.comment))
+        when = _local(one.ends_at), *[_recurrence(one)] * recurs
+        rows.append(
+            (one.id, one.state, ", ".join(one.matchers), *when, one.created_by, one.comment)
+        )
     return aligned(rows)
+
+
+def _recurrence(one: SilenceObject) -> str:
+    if (recurrence := one.recurrence) is None:
+        return ""
+    until = f" until {_local(recurrence.until)}" if recurrence.until else ""
+    return f"every {recurrence.every} ({recurrence.timezone}){until}"
 
 
 def _local(at: float) -> str:

@@ -10,6 +10,7 @@ from etcdscope.cli.configuration.acceptances import ACCEPT, AcceptOptions
 from etcdscope.cli.configuration.clusters import BY_MEMBER
 from etcdscope.cli.configuration.file_sd import FILE_SD, FileSdOptions
 from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
+from etcdscope.cli.configuration.silences import SILENCES, SilenceOptions
 from etcdscope.cli.configuration.tables import FLAGS_ONLY, NAME, key_of
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.monitor.agent_settings import Agent
@@ -50,6 +51,7 @@ def config_schema() -> Schema:
         "receivers": _by_name({"matchers": _MATCHERS} | properties_of(*ROUTED_KINDS)),
         "limits": _table(thresholds),
         ACCEPT: _by_name(properties_of(AcceptOptions)),
+        SILENCES: _by_name(properties_of(SilenceOptions)),
     }
     return {
         "$schema": "http://json-schema.org/draft-07/schema#",  # what TOML editors support

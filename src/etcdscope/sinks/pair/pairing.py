@@ -68,6 +68,7 @@ class Pairing:
         partner, silences = self.partner, self._router.silences
         is_new = known.process != partner.process
         working = [one for one in self._chats if not one.failures]
+        shared = silences.shared() if is_new or known.silences != silences.changes else []
         return PairStatus(
             host=socket.gethostname(),
             now=self._clock.now(),
@@ -81,7 +82,8 @@ class Pairing:
             queued=frozenset(chat_id(one) for one in working if one.entries),
             sending=frozenset(chat_id(one) for one in working if one.busy),
             messages=self._log.after(0 if is_new else known.messages),
-            silences=tuple(silences.all()) if is_new or known.silences != silences.changes else (),
+            silences=tuple(one for one in shared if not one.recurrence),
+            recurring_silences=tuple(one for one in shared if one.recurrence),
             chats=frozenset(map(chat_id, self._chats)),
             closures=self.closures.all(),
         )

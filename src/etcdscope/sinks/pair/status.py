@@ -24,6 +24,7 @@ class PairStatus(Struct, frozen=True, kw_only=True):
     ``observed``: its latest runs. ``open_threads``: those whose end it will send. ``queued``:
     hashes of the working chats for which it has messages; ``sending``: with a request under way.
     ``chats``: hashes of all its chats. ``closures``: those of the last hour.
+    ``recurring_silences``: apart from the others, since an earlier release would always apply them.
     """
 
     host: str
@@ -39,3 +40,4 @@ class PairStatus(Struct, frozen=True, kw_only=True):
     silences: tuple[Silence, ...]
     chats: frozenset[str] | None = None
     closures: tuple[ClusterClosure, ...] = ()
+    recurring_silences: tuple[Silence, ...] = ()

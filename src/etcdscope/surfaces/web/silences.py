@@ -9,9 +9,16 @@ from uuid import uuid4
 from msgspec import Meta, Struct
 
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.weekly_windows import MAX_CHARACTERS
 from etcdscope.sinks.matchers import parse_matchers
 from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.silences import Silence, SilenceState
+from etcdscope.sinks.silences import (
+    CONFIGURED_PREFIX,
+    NO_END,
+    Silence,
+    SilenceState,
+    SilenceWindows,
+)
 from etcdscope.surfaces.view.handle import ONLY
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Route, json_body
@@ -22,11 +29,12 @@ MAX_MATCHERS: Final = 32
 _SAVE_SECONDS: Final = 3.0
 
 
-class NewSilence(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A silence to create, with either ``seconds`` or ``ends_at``.
+class NewSilence(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """A silence to create, with either ``seconds`` or ``ends_at``. One that recurs needs neither.
 
     ``matchers``: in Alertmanager's syntax; all must match. ``starts_at``: now by default. ``id``:
-    random by default; a silence with the same id is replaced.
+    random by default; a silence with the same id is replaced. ``every``: the windows in which it
+    recurs, such as "Sun 22:00-06:00", by the clock of ``timezone``, such as "Europe/Berlin".
     """
 
     matchers: Annotated[tuple[str, ...], Meta(min_length=1, max_length=MAX_MATCHERS)]
@@ -36,6 +44,8 @@ class NewSilence(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     ends_at: Moment | None = None
     created_by: Annotated[str, Meta(max_length=200)] = ""
     id: Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9-]{0,63}$")] | None = None
+    every: Annotated[str, Meta(max_length=MAX_CHARACTERS)] | None = None
+    timezone: Annotated[str, Meta(max_length=MAX_CHARACTERS)] | None = None
 
 
 class MatchedIncident(Struct, frozen=True, kw_only=True):
@@ -50,10 +60,20 @@ class MatchedIncident(Struct, frozen=True, kw_only=True):
     passes: tuple[str, ...]
 
 
+class RecurrenceObject(Struct, frozen=True, kw_only=True):
+    """The windows of a silence. ``until``: when it stops recurring; null if it never does."""
+
+    every: str
+    timezone: str
+    until: float | None
+
+
 class SilenceObject(Struct, frozen=True, kw_only=True):
     """A silence. Only an active one has ``incidents``.
 
     ``selects_cluster``: false if it fits none of the clusters, as after a typing error.
+    With a ``recurrence``, ``starts_at`` and ``ends_at`` are those of the current or next window.
+    ``configured``: it is set in the configuration file, and can be removed only there.
     """
 
     id: str
@@ -65,6 +85,8 @@ class SilenceObject(Struct, frozen=True, kw_only=True):
     created_by: str
     selects_cluster: bool
     incidents: tuple[MatchedIncident, ...]
+    recurrence: RecurrenceObject | None = None
+    configured: bool = False
 
 
 class SilencesObject(Struct, frozen=True, kw_only=True):
@@ -144,14 +166,21 @@ class LocalSilences:
         return await _saved(silence, self._outbox)
 
     async def expire(self, silence_id: str) -> SilencesObject:
+        configured = self._outbox.router.silences.configured if self._outbox else ()
+        if any(one.id == silence_id for one in configured):
+            table = f"[silences.{silence_id.removeprefix(CONFIGURED_PREFIX)}]"
+            raise Refusal(409, f"It is set in the configuration file. Remove {table} there.")
         if self._outbox and (silence := self._outbox.router.silences.expire(silence_id)):
             return await _saved(silence, self._outbox)
         raise Refusal(404, UNKNOWN_SILENCE)
 
 
 def _silence(new: NewSilence, now: float) -> Silence:
-    if (new.seconds is None) == (new.ends_at is None):
+    ends = [one for one in (new.seconds, new.ends_at) if one is not None]
+    if len(ends) > 1 or (not ends and new.every is None):
         raise SettingsError("Give either seconds or ends_at.")
+    if new.timezone is not None and new.every is None:
+        raise SettingsError("Only a recurring silence has a timezone. Give every as well.")
     matchers = parse_matchers(new.matchers)
     if len(matchers) > MAX_MATCHERS:
         raise SettingsError(f"A silence may have at most {MAX_MATCHERS} matchers.")
@@ -160,7 +189,8 @@ def _silence(new: NewSilence, now: float) -> Silence:
         id=new.id or str(uuid4()),
         matchers=matchers,
         starts_at=max(start, now),
-        ends_at=new.ends_at or start + (new.seconds or 0.0),
+        ends_at=(new.ends_at or start + (new.seconds or 0.0)) if ends else NO_END,
+        recurrence=None if new.every is None else SilenceWindows(new.every, new.timezone or ""),
         comment=new.comment,
         created_by=new.created_by,
     )
@@ -176,14 +206,17 @@ async def _saved(silence: Silence, outbox: Outbox) -> SilencesObject:
 
 
 def _silence_object(silence: Silence, outbox: Outbox) -> SilenceObject:
-    state = silence.state(outbox.queue.clock.now())
+    now = outbox.queue.clock.now()
+    state, (starts_at, ends_at) = silence.state(now), silence.span(now)
     matched = outbox.router.matched_by(silence) if state == "active" else ()
     return SilenceObject(
         id=silence.id,
         state=state,
         matchers=tuple(map(str, silence.matchers)),
-        starts_at=silence.starts_at,
-        ends_at=silence.ends_at,
+        starts_at=starts_at,
+        ends_at=ends_at,
+        recurrence=_recurrence_object(silence),
+        configured=silence in outbox.router.silences.configured,
         comment=silence.comment,
         created_by=silence.created_by,
         selects_cluster=outbox.router.selects_any_cluster(silence),
@@ -197,3 +230,10 @@ def _silence_object(silence: Silence, outbox: Outbox) -> SilenceObject:
             for tracked, passes in matched
         ),
     )
+
+
+def _recurrence_object(silence: Silence) -> RecurrenceObject | None:
+    if (recurrence := silence.recurrence) is None:
+        return None
+    until = None if silence.ends_at >= NO_END else silence.ends_at
+    return RecurrenceObject(every=recurrence.every, timezone=recurrence.timezone, until=until)

@@ -3,9 +3,10 @@ import { html, useState } from "../lib/dom.js";
 import { when } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { createSilence, expireSilence, useSilences } from "../lib/silences.js";
+import { LOCAL_ZONE, RecurrenceFields, recurrenceText } from "../parts/recurrence.js";
 import { Failed, Loading } from "../parts/states.js";
 
-const DURATIONS = { "15 minutes": 900, "1 hour": 3600, "4 hours": 14400, "12 hours": 43200, "1 day": 86400, "1 week": 604800 };
+const DURATIONS = { "15 minutes": 900, "1 hour": 3600, "4 hours": 14400, "12 hours": 43200, "1 day": 86400, "1 week": 604800, Recurring: 0 };
 // It is kept only until the page is closed or loaded again.
 let writeToken = "";
 
@@ -46,16 +47,19 @@ export function View({ query }) {
 }
 
 function Form({ given, busy, locked, onCreate }) {
-  const [values, setValues] = useState({ matchers: given, comment: "", created_by: "", seconds: 3600 });
+  const [values, setValues] = useState({ matchers: given, comment: "", created_by: "", seconds: 3600, every: "", timezone: LOCAL_ZONE });
+  const recurs = !Number(values.seconds);
   const bound = (name) => ({ value: values[name], onInput: ({ target }) => setValues((old) => ({ ...old, [name]: target.value })) });
   const submit = async (event) => {
     event.preventDefault();
-    const created = await onCreate({ ...values, matchers: [values.matchers], seconds: Number(values.seconds) });
+    const { seconds, every, timezone, ...common } = values;
+    const created = await onCreate({ ...common, matchers: [values.matchers], ...(recurs ? { every, timezone } : { seconds: Number(seconds) }) });
     if (created) setValues({ ...values, matchers: "", comment: "" });
   };
   return html`<form onSubmit=${submit} aria-label="New silence">
     <label class="is-wide">Matchers<input type="text" required spellcheck=${false} autocapitalize="off" placeholder='cluster="prod", member="m2"' ...${bound("matchers")} /></label>
     <label>Duration<select ...${bound("seconds")}>${Object.entries(DURATIONS).map(([name, seconds]) => html`<option key=${name} value=${seconds}>${name}</option>`)}</select></label>
+    ${recurs && html`<${RecurrenceFields} bound=${bound} />`}
     <label class="is-wide">Comment<input type="text" required maxlength="2000" ...${bound("comment")} /></label>
     <label>Your name<input type="text" maxlength="200" autocomplete="name" ...${bound("created_by")} /></label>
     ${locked && html`<label class="is-wide">Write token<input type="password" autocomplete="off" onInput=${({ target }) => (writeToken = target.value.trim())} /></label>`}
@@ -68,6 +72,7 @@ function Row({ silence, onExpire }) {
     <div>
       <code>${silence.matchers.join(", ")}</code>
       <p>${silence.comment}</p>
+      ${silence.recurrence && html`<p>${recurrenceText(silence.recurrence)}${silence.configured && ", set in the configuration file"}</p>`}
       <p class="faint tnum">${silence.state} · ${when(silence.starts_at)} to ${when(silence.ends_at)}${silence.created_by && ` · ${silence.created_by}`}</p>
       ${onExpire && !silence.selects_cluster && html`<p class="wrong">These matchers select none of the clusters.</p>`}
       ${silence.incidents.map((one) => html`<p key=${one.cluster + one.incident}>
@@ -75,6 +80,6 @@ function Row({ silence, onExpire }) {
         <a href=${link(["c", one.cluster, "incident", one.incident])}>${one.summary}</a> <span class="faint">${one.cluster}</span>
       </p>`)}
     </div>
-    ${onExpire && html`<button type="button" class="button" onClick=${onExpire}>Expire</button>`}
+    ${onExpire && !silence.configured && html`<button type="button" class="button" onClick=${onExpire}>Expire</button>`}
   </li>`;
 }
