@@ -1,5 +1,7 @@
 """When certificates end, whether they fit, and what is open to everybody."""
 
+from itertools import product
+
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
@@ -149,6 +151,32 @@ def test_a_member_s_certificate_decides_the_advice_if_ours_expires_too():
 
     assert finding.subject.name == "m2"
     assert finding.summary.endswith("also renew those of etcdscope")
+
+
+def test_our_certificate_is_reported_if_it_is_more_urgent_than_those_of_the_members():
+    both = {CERTIFICATE_END: {"ours": NOW + DAY_SECONDS, "client": NOW + 20 * DAY_SECONDS}}
+
+    (finding,) = certificate_expiring(window({"m1": both}))
+
+    assert str(finding.severity) == "critical"
+    assert finding.summary == (
+        "The certificate of etcdscope expires in 24 h; also renew those of m1"
+    )
+
+
+def test_a_second_certificate_never_lowers_the_severity():
+    places = ("m1", "ours"), ("m1", "client"), ("m1", "peer"), ("m2", "client")
+
+    def severity(*ends):
+        seen = {"m1": {CERTIFICATE_END: {}}, "m2": {CERTIFICATE_END: {}}}
+        for (member, port), days in ends:
+            seen[member][CERTIFICATE_END][port] = NOW + days * DAY_SECONDS
+        findings = *certificate_expiring(window(seen)), *certificate_expired(window(seen))
+        return max((finding.severity for finding in findings), default=0)
+
+    for days in product((-1, 1, 20, 90), repeat=len(places)):
+        ends = [*zip(places, days, strict=True)]
+        assert severity(*ends) == max(map(severity, ends)), ends
 
 
 # --- certificates that do not fit ----------------------------------------------------------------

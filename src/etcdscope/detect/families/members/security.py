@@ -103,13 +103,15 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
         for member, port, expires_at in _expiry_times(window)
         if window.now < expires_at <= horizon(member, port, "warning")
     ]
+    critical = [expiry for expiry in due if expiry[2] <= horizon(expiry[0], expiry[1], "critical")]
     # A member has one finding, which is about its most urgent certificate.
     most_urgent: dict[str, _Expiry] = {}
-    for expiry in sorted(_to_report(due), key=lambda e: e[2] > horizon(e[0], e[1], "critical")):
+    only_ours_is_critical = [port for _, port, _ in critical] == ["ours"]
+    for expiry in _to_report(critical) + ([] if only_ours_is_critical else _to_report(due)):
         most_urgent.setdefault(expiry[0], expiry)
     for member, port, expires_at in most_urgent.values():
         until = horizon(member, port, "warning")
-        is_critical = expires_at <= horizon(member, port, "critical")
+        is_critical = (member, port, expires_at) in critical
         yield Finding(
             _owner(window, member, port),
             Severity.CRITICAL if is_critical else Severity.WARNING,
