@@ -60,6 +60,9 @@ def test_explain_reads_no_file(tmp_path, monkeypatch):
     [
         (lambda: etcdscope.check([]), etcdscope.SettingsError, "empty"),
         (lambda: etcdscope.check([], observe=-1), etcdscope.SettingsError, "observe"),
+        (lambda: etcdscope.check([], observe="soon"), etcdscope.SettingsError, "observe"),
+        (lambda: etcdscope.explain(b"quorum"), etcdscope.SettingsError, "text"),
+        (lambda: etcdscope.explain("quorum", runs_in=3), etcdscope.SettingsError, "runs_in"),
         (lambda: etcdscope.check([], ca_cert="x"), TypeError, "ca_cert"),
         (lambda: etcdscope.check("m1:2379", runs_in="k4s"), etcdscope.SettingsError, "k3s"),
         (lambda: etcdscope.explain("quorum", runs_in="k4s"), etcdscope.SettingsError, "k3s"),
@@ -68,6 +71,37 @@ def test_explain_reads_no_file(tmp_path, monkeypatch):
 def test_a_wrong_argument_is_an_error(call, error, words):
     with pytest.raises(error, match=words):
         call()
+
+
+WRONG_ARGUMENTS = [
+    *(("observe", value) for value in ("soon", "5", None, True, float("nan"), float("inf"))),
+    *(("endpoints", value) for value in (2379, b"m1:2379", [2379], ["m1:2379", None])),
+    *((name, [7]) for name in api.ConnectionOptions.__annotations__),
+    ("command_timeout", -1),
+    ("dial_timeout", float("nan")),
+    ("insecure_skip_tls_verify", "no"),
+    ("kubernetes", "false"),
+    ("cacert", "a\0"),
+    ("kubeconfig", b"/etc/kubeconfig"),
+]
+
+
+@pytest.mark.parametrize(("name", "value"), WRONG_ARGUMENTS, ids=repr)
+async def test_every_argument_of_a_wrong_type_is_a_settings_error(name, value):
+    arguments = {"endpoints": "127.0.0.1:1", name: value}
+
+    with pytest.raises(etcdscope.SettingsError, match=name):
+        await etcdscope.check_async(**arguments)
+    if name != "observe":
+        with pytest.raises(etcdscope.SettingsError, match=name):
+            await anext(etcdscope.watch(**arguments))
+
+
+def test_an_error_does_not_quote_a_password():
+    with pytest.raises(
+        etcdscope.SettingsError, match=r"^password has the type bytes; use a string"
+    ):
+        etcdscope.check("127.0.0.1:1", user="root", password=b"secret")
 
 
 async def test_a_missing_kubeconfig_is_an_error_and_no_group_of_errors(tmp_path):

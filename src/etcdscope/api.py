@@ -5,11 +5,11 @@
 import asyncio
 import os
 from collections.abc import AsyncGenerator, Sequence
-from math import inf
 from typing import TYPE_CHECKING, Final, TypedDict, Unpack
 
 import msgspec
 
+from etcdscope.inputs.arguments import require_path, require_seconds, require_type, strings_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.paths import optional_path
 from etcdscope.model.incident import Event, Step
@@ -46,6 +46,8 @@ __all__ = [
 ]
 
 _KUBERNETES_OPTIONS: Final = ("kubernetes", "kubeconfig", "context", "namespace")
+_PATH_OPTIONS: Final = ("cacert", "cert", "key", "kubeconfig")
+_BOOLEAN_OPTIONS: Final = ("insecure_skip_tls_verify", "kubernetes")
 
 
 class ConnectionOptions(TypedDict, total=False):
@@ -97,8 +99,7 @@ async def check_async(
     **options: Unpack[ConnectionOptions],
 ) -> CheckObject:
     """Check a cluster like ``check``, in the running event loop."""
-    if not 0 <= observe < inf:
-        raise SettingsError(f"observe={observe}: use a number of seconds from 0.")
+    require_seconds("observe", observe)
     return await check_settings(_settings(endpoints, options), observe)
 
 
@@ -148,11 +149,14 @@ def explain(text: str, *, runs_in: str = "") -> ExplainObject | None:
     """
     from etcdscope.surfaces.explain.answers import answer_text
 
+    require_type("text", text, str, "a string; decode bytes first")
     page = answer_text(text.removeprefix("\ufeff"), _platform(runs_in))
     return msgspec.convert(page.object(), ExplainObject) if page else None
 
 
 def _platform(runs_in: str | None) -> str:
+    if runs_in is not None:
+        require_type("runs_in", runs_in, str, "the name of a platform")
     if not runs_in:
         return ""
     from etcdscope.reference import not_a_place
@@ -168,13 +172,14 @@ def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions)
 
     if unknown := options.keys() - ConnectionOptions.__optional_keys__:
         raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
+    _require_types(options)
     flags = {
         name.replace("_", "-"): f"{value}s" if name.endswith("_timeout") else str(value)
         for name, value in options.items()
         if value is not None
     }
     if endpoints is not None:
-        flags["endpoints"] = endpoints if isinstance(endpoints, str) else ",".join(endpoints)
+        flags["endpoints"] = ",".join(strings_of("endpoints", endpoints))
         if not flags["endpoints"]:
             raise SettingsError("endpoints is empty; use host:2379, or None for ETCDCTL_ENDPOINTS.")
     is_named = bool(endpoints or options.get("discovery_srv"))
@@ -196,6 +201,20 @@ def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions)
         kubernetes=kubernetes,
         runs_in=runs_in,
     )
+
+
+def _require_types(options: ConnectionOptions) -> None:
+    for name, value in options.items():
+        if value is None:
+            continue
+        if name.endswith("_timeout"):
+            require_seconds(name, value)
+        elif name in _PATH_OPTIONS:
+            require_path(name, value)
+        elif name in _BOOLEAN_OPTIONS:
+            require_type(name, value, bool, "True or False")
+        else:
+            require_type(name, value, str, "a string")
 
 
 def _is_loop_running() -> bool:
