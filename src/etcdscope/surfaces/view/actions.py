@@ -26,6 +26,10 @@ LONGEST_SECONDS: Final = 7 * 86_400.0
 POINTS: Final = 2_000
 # Changes of one kind on several members are one action if they are this close to each other.
 TOGETHER_SECONDS: Final = 15.0
+# A timeline has whole seconds, and shows restarts that are further apart with their own times.
+SAME_START_SECONDS: Final = 1.0
+# `fix` and `defrag` hold a lock, which is one key, for 15 s at a time and once for each member.
+LOCK_SECONDS: Final = 60.0
 # Keys expire all the time, so a deletion must remove this share of them. A few large objects may
 # fill a database, so for an incident about space the lower share applies.
 DELETED_SHARE, DELETED_SHARE_FOR_SPACE = 0.1, 0.01
@@ -109,12 +113,12 @@ def _running(changes: Iterable[_Change], restarts: Sequence[_Change]) -> list[_C
     return [one for one in changes if (one.member, one.at) not in restarted]
 
 
-def _together(changes: Iterable[_Change]) -> list[list[_Change]]:
+def _together(changes: Iterable[_Change], seconds: float = TOGETHER_SECONDS) -> list[list[_Change]]:
     """Group changes that are close in time, each group with at most one change of a member."""
     groups: list[list[_Change]] = []
     for one in sorted(changes):
         last = groups[-1] if groups else []
-        is_close = last and one.at - last[-1].at <= TOGETHER_SECONDS
+        is_close = last and one.at - last[-1].at <= seconds
         if is_close and all(other.member != one.member for other in last):
             last.append(one)
         else:
@@ -123,11 +127,13 @@ def _together(changes: Iterable[_Change]) -> list[list[_Change]]:
 
 
 def _restarts(restarts: Sequence[_Change], names: Mapping[str, str]) -> Iterator[Intervention]:
-    for group in _together(restarts):
-        # The process knows the exact time, unless its clock is wrong.
-        times = (c.new if c.after - SCRAPE_SECONDS < c.new < c.at else c.at for c in group)
+    # The process knows the exact time, unless its clock is wrong.
+    exact = (
+        c._replace(at=c.new) if c.after - SCRAPE_SECONDS < c.new < c.at else c for c in restarts
+    )
+    for group in _together(exact, SAME_START_SECONDS):
         say = f"{_listed(group, names)} started again."
-        yield Intervention(min(times), say, say, tuple(one.member for one in group))
+        yield Intervention(group[0].at, say, say, tuple(one.member for one in group))
 
 
 def _deletions(keys: Sequence[_Change], *, is_of_space: bool) -> Iterator[Intervention]:
@@ -135,12 +141,21 @@ def _deletions(keys: Sequence[_Change], *, is_of_space: bool) -> Iterator[Interv
     for (_, is_falling), run in groupby(keys, lambda one: (one.member, one.new < one.old)):
         steps = [*run]
         fall = steps[0]._replace(new=steps[-1].new)
-        if is_falling and fall.old - fall.new >= share * fall.old:
+        if is_falling and fall.old - fall.new >= share * fall.old and not _ends_a_lock(fall, keys):
             falls.append(fall)
     for group in _together(falls):
         most = max(group, key=lambda one: one.old - one.new)
         say = f"Keys were deleted: their number fell from {count(most.old)} to {count(most.new)}."
         yield Intervention(group[0].at, "deletion", say)
+
+
+def _ends_a_lock(fall: _Change, keys: Sequence[_Change]) -> bool:
+    """Return whether a single key has gone, which had only just appeared."""
+    return fall.old - fall.new == 1 and any(
+        (one.member, one.old, one.new) == (fall.member, fall.new, fall.old)
+        and 0 <= fall.after - one.at <= LOCK_SECONDS
+        for one in keys
+    )
 
 
 def _compactions(compacted: Sequence[_Change]) -> Iterator[Intervention]:
