@@ -290,7 +290,7 @@ def test_a_forecast_ends_when_the_quota_is_reached():
 # --- traffic ---------------------------------------------------------------------------------
 
 
-def with_clients():
+def with_clients(failing=(("a1", 2.0),)):
     """Each member gets 20 Range and 10 Put a second and has 7 watchers. On m1, 2 Puts fail."""
     state = State(DETECTORS)
     for second in range(31):
@@ -301,9 +301,9 @@ def with_clients():
                 Observation(GRPC_STARTED, 10.0 * second + 1, "etcdserverpb.KV/Put"),
                 Observation(WATCHERS, 7.0),
             ]
-            if one.member == "a1":
+            if rate := dict(failing).get(one.member):
                 key = "etcdserverpb.KV/Put/NotFound"
-                counted.append(Observation(GRPC_ERRORS, 2.0 * second + 1, key))
+                counted.append(Observation(GRPC_ERRORS, rate * second + 1, key))
             scraped = one.source is SourceName.METRICS
             seen.append(
                 replace(one, observations=(*one.observations, *counted)) if scraped else one
@@ -321,6 +321,19 @@ def test_traffic_is_the_total_of_the_members_that_respond():
     assert (whole.requests_per_s, whole.errors_per_s, whole.watchers) == (90, 2, 21)
     assert (whole.writes_per_s, whole.read_seconds, whole.members) == (10, 0.003, 3)
     assert (partial.requests_per_s, partial.errors_per_s, partial.members) == (60, 0, 2)
+
+
+@pytest.mark.parametrize(("refused", "writes"), [(10.0, 0), (9.0, 3)])
+def test_refused_writes_are_no_writes_although_raft_commits_them(refused, writes):
+    found = presenter(with_clients(dict.fromkeys(NAMES, refused))).traffic()
+
+    assert (found.writes_per_s, found.errors_per_s) == (writes, 3 * refused)
+
+
+def test_requests_that_began_earlier_and_fail_now_count_as_requests():
+    found = presenter(with_clients(dict.fromkeys(NAMES, 50.0))).traffic()
+
+    assert (found.requests_per_s, found.errors_per_s) == (210, 150)
 
 
 def test_traffic_without_its_metrics_is_unknown_and_not_zero():

@@ -81,7 +81,7 @@ class TrafficObject(Struct, frozen=True, kw_only=True):
     """What clients do, as totals of the members that respond. Rates are of the last 15 s.
 
     ``requests_per_s``: gRPC requests without streams, and without this agent's own.
-    ``writes_per_s``: committed raft entries.
+    ``writes_per_s``: committed raft entries, without those of refused writes.
     ``read_seconds``: the last linearizable read of the slowest member.
     ``write_p99``: of the slowest of Put, Txn and DeleteRange. Before 3.7, etcd measures it only
     with ``--metrics=extensive``. It is not read from a Prometheus.

@@ -1,7 +1,8 @@
 """What clients do with a cluster right now: requests, errors, latency and watchers."""
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import Final
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
@@ -12,6 +13,17 @@ from etcdscope.surfaces.members import down_members
 from etcdscope.surfaces.view.shapes import TrafficObject
 
 OVER_SECONDS: Final = 15.0
+_WRITE_METHODS: Final = frozenset(
+    {"Put", "Txn", "DeleteRange", "Compact", "LeaseGrant", "LeaseRevoke"}
+)
+
+
+class _Calls(NamedTuple):
+    """The calls of one method through one member, per second."""
+
+    method: str
+    requests: float
+    errors: float
 
 
 def traffic(state: State) -> TrafficObject:
@@ -19,8 +31,9 @@ def traffic(state: State) -> TrafficObject:
     window, down = state.window, down_members(state.verdict)
     states = state.verdict.members if state.verdict else ()
     members = [m.id for m in states if m.reachable and m.id not in down]
-    requests = {m: _rate(window, m, signals.GRPC_STARTED) for m in members}
-    counted = [member for member, rate in requests.items() if rate is not None]
+    counted = [m for m in members if _rate(window, m, signals.GRPC_STARTED) is not None]
+    calls = [one for member in counted for one in _calls(window, member)]
+    committed = _of_known(max, (_rate(window, m, signals.COMMITTED_INDEX) for m in members))
     writes = (
         Measurements(window, member).quantile(
             signals.WRITE_SECONDS, 0.99, method, over=OVER_SECONDS
@@ -30,12 +43,9 @@ def traffic(state: State) -> TrafficObject:
     )
     reads = (window.number(m, signals.LINEARIZABLE_SECONDS, within=OVER_SECONDS) for m in members)
     return TrafficObject(
-        requests_per_s=_of_known(sum, requests.values()),
-        # etcd has a series of errors only once there was one.
-        errors_per_s=_of_known(
-            sum, (_rate(window, m, signals.GRPC_ERRORS) or 0.0 for m in counted)
-        ),
-        writes_per_s=_of_known(max, (_rate(window, m, signals.COMMITTED_INDEX) for m in members)),
+        requests_per_s=_of_known(sum, (one.requests for one in calls)),
+        errors_per_s=_of_known(sum, (one.errors for one in calls)),
+        writes_per_s=committed and _writes(committed, calls, are_all=counted == members),
         read_seconds=_of_known(max, reads),
         write_p99=_of_known(max, (found.value for found in writes if found)),
         wal_fsync_p99=_of_known(max, (m.fsync_p99 for m in states if m.id in members)),
@@ -45,12 +55,40 @@ def traffic(state: State) -> TrafficObject:
     )
 
 
+def _calls(window: Window, member: str) -> Iterator[_Calls]:
+    """etcd counts a request at its start and an error at its end, which may be a span later."""
+    started = _rates(window, member, signals.GRPC_STARTED)
+    failed = defaultdict[str, float](float)
+    for key, rate in _rates(window, member, signals.GRPC_ERRORS).items():
+        failed[key.rpartition("/")[0]] += rate
+    for path in started.keys() | failed.keys():
+        requests = max(started.get(path, 0.0), failed[path])
+        yield _Calls(path.rpartition("/")[2], requests, failed[path])
+
+
+def _writes(committed: float, calls: Sequence[_Calls], *, are_all: bool) -> float:
+    """Leave out refused writes: under an alarm, raft commits an entry for each of them too.
+
+    ``are_all``: the calls of every responding member are known.
+    """
+    writes = [one for one in calls if one.method in _WRITE_METHODS]
+    refused = sum(one.errors for one in writes)
+    if not refused:
+        return committed
+    accepted = sum(one.requests - one.errors for one in writes)
+    return round(min(committed, accepted if are_all else max(accepted, committed - refused)), 6)
+
+
 def _rate(window: Window, member: str, signal: Signal) -> float | None:
-    if not window.fresh(member, signal):
-        return None
+    return _of_known(sum, _rates(window, member, signal).values())
+
+
+def _rates(window: Window, member: str, signal: Signal) -> dict[str, float]:
+    """Return the known rates by key."""
     measured = Measurements(window, member)
-    rates = (measured.rate(signal, key, over=OVER_SECONDS) for key in window.keys(member, signal))
-    return _of_known(sum, map(or_none, rates))
+    keys = window.keys(member, signal) if window.fresh(member, signal) else ()
+    rates = {key: or_none(measured.rate(signal, key, over=OVER_SECONDS)) for key in keys}
+    return {key: rate for key, rate in rates.items() if rate is not None}
 
 
 def _count(window: Window, members: Sequence[str], signal: Signal) -> int | None:

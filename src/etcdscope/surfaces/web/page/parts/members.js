@@ -15,7 +15,7 @@ const COLUMNS = [
   ["response", "response time of Status", "answers_in", duration],
   ["fsync p99", "WAL fsync, 99th percentile of 15 s", "wal_fsync_p99", millis, "fsync_p99"],
   ["commit p99", "backend commit, 99th percentile of 15 s", "backend_commit_p99", millis, "commit_p99"],
-  ["writes", "committed entries per second", "writes_per_s", rate],
+  ["entries", "committed entries per second", "writes_per_s", rate],
 ];
 
 function lag(entries) {
