@@ -13,6 +13,7 @@ const R = 27;
 const NO_LAG = 10;
 // Entries of lag at which a member's arc is empty; logarithmic.
 const FAR_BEHIND = 100_000;
+const SHORT_ROLE = "follower".length;
 const FULL = 2 * Math.PI * (R + 5);
 
 export const Ring = memo(({ cluster, time }) => {
@@ -20,7 +21,8 @@ export const Ring = memo(({ cluster, time }) => {
   const links = (cluster.links ?? []).filter((one) => places.has(one.from) && places.has(one.to));
   const rows = [...places.values()].map((place) => place.y);
   const [top, bottom] = [Math.min(CENTRE[1], ...rows) - R - 34, Math.max(CENTRE[1], ...rows) + R + 20];
-  const aside = places.size < 5 ? 36 : 0; // fewer members leave room at the sides
+  const hasLongRole = [...places.values()].some(({ member }) => roleText(member).length > SHORT_ROLE);
+  const aside = places.size < 5 && !hasLongRole ? 36 : 0; // fewer members leave room at the sides
   return html`<svg class=${names("ring", places.size < 4 && "is-few")} viewBox="${aside} ${top} ${W - 2 * aside} ${bottom - top}" role="group" aria-label="Members and the links between them">
     <g class="links">${links.map((one) => html`<${Link} key=${one.from + one.to} one=${one} places=${places} few=${places.size < 5} cluster=${cluster} />`)}</g>
     ${[...places.values()].map((place) => html`<${Node} key=${place.member.id} place=${place} cluster=${cluster} time=${time} alone=${places.size === 1} />`)}
@@ -119,6 +121,7 @@ function Node({ place, cluster, time, alone }) {
     onClick: (event) => (event.preventDefault(), hide(), go(to)),
   };
   const text = 0 + side * (R + 14);
+  const [what, state] = (member.seen_by_peers ? "seen by peers" : roleText(member)).split(", ");
   return html`<a href=${to} class=${names("node", `is-${role}`, member.seen_by_peers && "is-seen")} transform="translate(${x} ${y})" style=${{ color: colour(member.mark) }} ...${on}>
     <circle class="arc-ground" r=${R + 5} />
     <circle class="arc" r=${R + 5} transform="rotate(-90)" stroke-dasharray="${FULL * filled(member.lag)} ${FULL}" />
@@ -129,7 +132,7 @@ function Node({ place, cluster, time, alone }) {
     ${role === "gone" && html`<path class="strike" d="M-21 21 21-21" />`}
     <path class=${names("crown", leads && "is-on")} d=${CROWN} transform="translate(0 ${-R - 14}) scale(1.05)" />
     <text class="who" x=${alone ? 0 : text} y=${alone ? R + 24 : -3} text-anchor=${alone ? "middle" : side > 0 ? "start" : "end"}>${short(member.name, 10)}</text>
-    <text class="what" x=${alone ? 0 : text} y=${alone ? R + 40 : 13} text-anchor=${alone ? "middle" : side > 0 ? "start" : "end"}>${member.seen_by_peers ? "seen by peers" : roleText(member)}${behind(member, leads)}</text>
+    <text class="what" x=${alone ? 0 : text} y=${alone ? R + 40 : 13} text-anchor=${alone ? "middle" : side > 0 ? "start" : "end"}>${what}${behind(member, leads)}${state && html`<tspan x=${alone ? 0 : text} dy="1.2em">${state}</tspan>`}</text>
   </a>`;
 }
 
