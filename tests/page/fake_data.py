@@ -166,6 +166,8 @@ class Cluster:
             "leader_since": None if blind else self.now - 86_400 * 3,
             "term": None if blind else self.term,
             "version": "3.5.30",
+            "versions": ["3.5.30"],
+            "backup": {"state": "not-monitored"},
             "db_size": 1_288_490_188,
             "db_in_use": 998_490_188,
             "quota": QUOTA,

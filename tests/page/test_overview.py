@@ -4,7 +4,10 @@ import time
 
 import pytest
 from tests.page import fake_data
+from tests.page.conftest import PHONE
 from tests.page.fake_agent import FakeAgent
+
+from etcdscope.model.public.reshaping import moment
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow, pytest.mark.asyncio(loop_scope="session")]
 
@@ -77,6 +80,42 @@ async def test_the_overview_says_when_the_data_last_agreed(pages):
 
     assert line.startswith("The members' data last agreed at 2026-11-2")
     assert line.endswith("up to revision 77.")
+
+
+class Upgrading(fake_data.Cluster):
+    def standing(self):
+        backup = {"state": "found", "last_good_at": moment(time.time() - 3 * 3600)}
+        return super().standing() | {"versions": ["3.5.30", "3.6.4"], "backup": backup}
+
+
+async def test_the_cluster_and_the_fleet_show_versions_and_the_last_good_backup(pages):
+    clusters = {"a": Upgrading("a", time.time()), "b": fake_data.Cluster("b", time.time())}
+    async with FakeAgent(clusters).open() as url, pages.at(url, "#/c/a", size=PHONE) as look:
+        await look.sees("etcd 3.5.30 and 3.6.4", "last good backup 3.0 h ago")
+        assert await look.sideways() <= 0
+
+        await look.go("#/fleet")
+        await look.sees("3.5.30, 3.6.4", "backup 3.0 h ago", "backups not monitored")
+        assert await look.sideways() <= 0
+
+
+class WithoutQuorum(fake_data.Cluster):
+    @property
+    def rows(self):
+        return [row | {"role": "pre-candidate", "serves": "not at all"} for row in super().rows]
+
+
+@pytest.mark.parametrize("size", [LAPTOP, PHONE])
+async def test_a_long_role_stays_within_the_ring(pages, size):
+    fake = FakeAgent({"a": WithoutQuorum("a", time.time())})
+    async with fake.open() as url, pages.at(url, "#/c/a", size=size) as look:
+        await look.sees("pre-candidate, not serving")
+        room = await look.page.locator(".raft-ring").bounding_box()
+        labels = [await one.bounding_box() for one in await look.page.locator(".node .what").all()]
+
+    assert len(labels) == 3
+    assert min(one["x"] for one in labels) >= room["x"]
+    assert max(one["x"] + one["width"] for one in labels) <= room["x"] + room["width"]
 
 
 async def test_an_unknown_sign_shows_its_fix_and_a_member_that_peers_see_is_not_lost(pages):

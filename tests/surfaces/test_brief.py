@@ -218,7 +218,7 @@ def test_the_members_take_one_row(prefix, expected):
     verdict = states.slow_disk()
     members = tuple(replace(member, name=prefix + member.name) for member in verdict.members)
 
-    assert printed(replace(verdict, members=members), [states.SLOW_DISK])[-2] == f"  {expected}"
+    assert printed(replace(verdict, members=members), [states.SLOW_DISK])[-3] == f"  {expected}"
 
 
 @pytest.mark.parametrize(("verbose", "steps_shown"), [(False, range(1, 9)), (True, [20])])

@@ -37,12 +37,12 @@ from etcdscope.surfaces.text import (
     cause_label,
     doubt_lines,
     evidence_lines,
+    facts_of_check,
     note_line,
     screen_lines,
     section,
     title_line,
     verdict_line,
-    version_and_backup_lines,
 )
 
 # The last of the 24 rows is for the prompt. A pipe and a narrower terminal get the same text.
@@ -54,12 +54,15 @@ READ_FIRST = "These steps can delete data. Read them all {where} before you begi
 
 
 class _Shown(Struct, frozen=True, kw_only=True):
-    """How much is printed. ``steps`` and ``evidence`` count from the first one."""
+    """How much is printed. ``steps`` and ``evidence`` count from the first one.
+
+    ``row_for_facts``: otherwise the version and the last backup share the last row.
+    """
 
     steps: int
     evidence: int = 0
     title: bool = False
-    version_and_backup: bool = False
+    row_for_facts: bool = False
     gaps: bool = False
     doubt: bool = False
     alternatives: bool = False
@@ -120,9 +123,9 @@ def _one_fault(report: _Report) -> list[WrappedLine]:
         return more if report.fits(_screen(report, fault, more)) else shown
 
     shown = add(replace(shown, title=True))
-    shown = add(replace(shown, version_and_backup=True))
     shown = add(replace(shown, steps=len(steps)))
     shown = add(replace(shown, evidence=1))
+    shown = add(replace(shown, row_for_facts=True))
     for count in _places_to_stop(steps, after=shown.steps):
         shown = add(replace(shown, steps=count))
     shown = add(replace(shown, doubt=True))
@@ -177,7 +180,7 @@ def _several_faults(report: _Report) -> list[WrappedLine]:
     shown = _Shown(
         steps=0,
         evidence=1,
-        version_and_backup=True,
+        row_for_facts=True,
         doubt=True,
         alternatives=True,
         notices=True,
@@ -284,8 +287,6 @@ def _foot(report: _Report, shown: _Shown) -> list[WrappedLine]:
     verdict, room = report.verdict, report.columns - 2
     members = members_in_one_line(verdict, report.faults, room)
     lines = [line("  ", members)] if verdict.members else []
-    if shown.version_and_backup:
-        lines += version_and_backup_lines(verdict, report.at)
     for incident in report.incidents if shown.notes else ():
         if incident.accepted:
             lines += accepted_lines(incident)
@@ -294,12 +295,16 @@ def _foot(report: _Report, shown: _Shown) -> list[WrappedLine]:
     if shown.notices:
         lines += [line("  note: ", notice) for notice in report.notices]
     if shown.blind_spots:
-        spots = blind_spot_lines(report.blind_spots, verdict.names)
-        return [*lines, *spots, line("  ", (EVERYTHING, DIM))]
-    return [*lines, line("  ", (_not_seen(report, room), DIM))]
+        lines += blind_spot_lines(report.blind_spots, verdict.names)
+    facts = facts_of_check(verdict, report.at)
+    if facts and shown.row_for_facts:
+        lines.append(line("  ", (facts, DIM)))
+    ending = f"{facts}." if facts and not shown.row_for_facts else EVERYTHING
+    last = ending if shown.blind_spots else _not_seen(report, room, ending)
+    return [*lines, line("  ", (last, DIM))]
 
 
-def _not_seen(report: _Report, room: int) -> str:
+def _not_seen(report: _Report, room: int, ending: str) -> str:
     """Return one row that names as many sources of blind spots as fit, and counts the others."""
     subjects: dict[str, set[str]] = {}
     for spot in report.blind_spots:
@@ -308,14 +313,14 @@ def _not_seen(report: _Report, room: int) -> str:
         if spot.subject.kind != "cluster":
             whose.add(subject_label(spot.subject, report.verdict.names))
     if not subjects:
-        return EVERYTHING
+        return ending
     parts = [
         f"{source} of {join_with_and(sorted(whose))}" if whose else source
         for source, whose in subjects.items()
     ]
     for count in range(len(parts), 0, -1):
         others = [f"{len(parts) - count} more"] * (count < len(parts))
-        text = f"Not seen: {'; '.join((*parts[:count], *others))}. {EVERYTHING}"
+        text = f"Not seen: {'; '.join((*parts[:count], *others))}. {ending}"
         if cell_len(text) <= room:
             return text
-    return f"Not seen: {plural(len(parts), 'source')} of data. {EVERYTHING}"
+    return f"Not seen: {plural(len(parts), 'source')} of data. {ending}"

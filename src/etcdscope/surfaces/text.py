@@ -136,15 +136,16 @@ def _cluster_facts(verdict: Verdict, at: float) -> list[WrappedLine]:
         f"term {verdict.term}" if verdict.term is not None else "",
         margin_and_quorum(verdict) if verdict.voters else "",
     ]
-    text = " · ".join(filter(None, known))
-    return [*[line("  ", (text, DIM))] * bool(text), *version_and_backup_lines(verdict, at)]
+    texts = " · ".join(filter(None, known)), facts_of_check(verdict, at)
+    return [line("  ", (text, DIM)) for text in texts if text]
 
 
-def version_and_backup_lines(verdict: Verdict, at: float) -> list[WrappedLine]:
-    """Return no line if nothing is known of the cluster, and nobody has named its backups."""
+def facts_of_check(verdict: Verdict, at: float) -> str:
+    """Return the versions and the last backup; nothing if neither cluster nor backup was seen."""
     is_unmonitored = verdict.backup is None or verdict.backup.state == "not-monitored"
-    text = version_and_backup(versions_of(verdict), verdict.backup, at)
-    return [line("  ", (text, DIM))] if text and (verdict.members or not is_unmonitored) else []
+    if is_unmonitored and not verdict.members:
+        return ""
+    return version_and_backup(versions_of(verdict), verdict.backup, at)
 
 
 def accepted_lines(incident: Incident) -> list[WrappedLine]:

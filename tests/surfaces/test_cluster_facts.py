@@ -1,0 +1,115 @@
+"""Every overview has the members' versions, and the age of the last good backup."""
+
+from datetime import UTC
+
+import pytest
+from tests.surfaces.states import LEADER_DOWN
+from tests.surfaces.test_view import WELL, presenter
+from tests.surfaces.watching import BEGAN, readings
+
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.diagnose.step import State, step
+from etcdscope.mcp.text import check_lines
+from etcdscope.model.backup_status import BackupStatus
+from etcdscope.model.incident import Step
+from etcdscope.model.public import contract, received
+from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
+from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
+from etcdscope.model.source import SourceName
+from etcdscope.model.values.kubernetes import BackupSnapshot
+from etcdscope.surfaces import brief, text
+from etcdscope.surfaces.tui import cluster, fleet
+from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
+from etcdscope.surfaces.web.exposition import exposition
+
+NOW = WELL.window.now
+SAVED_AT = NOW - 3 * 3600
+TIMESTAMP = 'etcdscope_backup_last_good_timestamp_seconds{cluster="prod"}'
+
+
+def upgrading(backup):
+    first, *others = WELL.verdict.members
+    members = replace(first, version="3.5.9"), *(replace(m, version="3.5.10") for m in others)
+    return replace(WELL.verdict, members=members, version="3.5.10", backup=backup)
+
+
+def plain(lines):
+    return "\n".join(line.plain for line in lines)
+
+
+def cursor_of(verdict):
+    timeline = Timeline("prod")
+    timeline.add(ClusterSnapshot(NOW, verdict, (), (), None))
+    return cluster.Cursor(timeline, None, NOW, UTC)
+
+
+@pytest.mark.parametrize(
+    ("backup", "words", "cell"),
+    [
+        (BackupStatus("found", SAVED_AT), "last good backup 3 h ago", "3 h ago"),
+        (BackupStatus("none"), "no good backup", "none"),
+        (BackupStatus("unknown"), "last good backup unknown", "unknown"),
+        (BackupStatus("not-monitored"), "backups not monitored", "not monitored"),
+    ],
+)
+def test_check_top_and_mcp_say_the_same(backup, words, cell):
+    verdict = upgrading(backup)
+    as_json = contract.parse_check(contract.check_object(verdict, (), (), NOW))
+    one_fault = brief.check(verdict, [LEADER_DOWN], (), at=NOW, width=80)
+    top = plain(cluster.head(cursor_of(received.verdict(as_json)), 80))
+    _, row = fleet.rows([cursor_of(verdict)], "", 100)
+
+    facts = f"etcd 3.5.9 and 3.5.10 · {words}"
+    assert facts in plain(text.check(verdict, (), (), at=NOW))
+    assert facts in plain(one_fault)
+    assert text.screen_lines(one_fault, 80) <= brief.ROWS
+    assert facts in plain(text.check_fleet({"prod": verdict}, NOW))
+    assert facts in check_lines(as_json)
+    assert "3.5.9, 3.5.10" in top
+    assert words in top
+    assert row.text.plain.split("3.5.9+")[1].strip() == cell
+
+
+@pytest.mark.parametrize("steps", range(10, 22))
+def test_a_full_screen_of_steps_does_not_displace_them(steps):
+    runbook = tuple(Step(f"Do thing {number}.") for number in range(steps))
+    verdict = upgrading(BackupStatus("not-monitored"))
+
+    lines = brief.check(verdict, [replace(LEADER_DOWN, runbook=runbook)], (), at=NOW, width=80)
+
+    assert "etcd 3.5.9 and 3.5.10 · backups not monitored" in plain(lines)
+    assert text.screen_lines(lines, 80) <= brief.ROWS
+
+
+@pytest.mark.parametrize(
+    ("backup", "monitored", "timestamps"),
+    [
+        (BackupStatus("found", SAVED_AT), 1, [SAVED_AT]),
+        (BackupStatus("none"), 1, [0]),
+        (BackupStatus("unknown"), 1, []),
+        (BackupStatus("not-monitored"), 0, []),
+    ],
+)
+def test_the_api_and_the_metrics_have_them(backup, monitored, timestamps):
+    state = replace(WELL, verdict=upgrading(backup))
+    summary = presenter(state).summary()
+    lines = exposition({"prod": state})[0].decode().splitlines()
+
+    assert summary.versions == ("3.5.9", "3.5.10")
+    assert received.backup_status(summary.backup) == backup
+    assert f'etcdscope_backup_monitored{{cluster="prod"}} {monitored}.0' in lines
+    assert [float(one.split()[1]) for one in lines if one.startswith(TIMESTAMP)] == timestamps
+    assert sum(one.startswith("etcdscope_member_info") and "3.5.10" in one for one in lines) == 2
+
+
+def test_each_new_backup_is_reported_once_so_that_the_history_has_it():
+    state, reported = State(DETECTORS), []
+    for second in range(30):
+        at = BEGAN + second
+        file = BackupSnapshot("/b/1.db", BEGAN + (20 if second >= 20 else -60), 2**20, whole=True)
+        backup = Reading(SourceName.BACKUP, BACKUPS, at, observations=(Observation(BACKUP, file),))
+        state, events = step(state, [*readings(at, second), backup], at)
+        reported += [event.verdict.backup.last_good_at for event in events if event.verdict]
+
+    assert reported == [BEGAN - 60, BEGAN + 20]
