@@ -26,6 +26,7 @@ from tests.etcd.servers import (
 )
 
 from etcdscope.etcd import tls
+from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.channel import Channel
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
@@ -119,6 +120,16 @@ async def test_a_server_that_hangs_after_accepting() -> None:
             with pytest.raises(TimeoutError):
                 async with asyncio.timeout(0.3):
                     await http.get(f"http://127.0.0.1:{port}/", max_bytes=100)
+
+
+async def test_a_call_that_we_give_up_counts_as_our_own_error() -> None:
+    counts = CallCounts()
+    async with serving(hang) as port, EtcdClient(f"http://127.0.0.1:{port}", counts=counts) as etcd:
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0.1):
+                await etcd.get(b"key")
+
+    assert counts.failed == counts.started == {"/etcdserverpb.KV/Range": 1}
 
 
 async def test_a_tls_server_that_hangs_after_accepting() -> None:

@@ -6,6 +6,7 @@ the request is sent only on a connection that is verified to reach that member.
 A bulk connection is a separate HTTP/2 connection that is not shared with the regular polls.
 """
 
+import asyncio
 import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -340,6 +341,9 @@ class Caller:
             self.counts.failed[rpc.path] += 1
             if "mvcc: required revision" in error.code:
                 self.counts.out_of_range[rpc.path] += 1
+            raise
+        except asyncio.CancelledError:  # as by a probe's timeout; etcd counts that as an error
+            self.counts.failed[rpc.path] += 1
             raise
         size = len(response) if isinstance(response, bytes) else response.ByteSize()
         self.counts.received_bytes[rpc.path] += size
