@@ -102,6 +102,10 @@ def test_the_image_and_make_install_include_apprise_age_and_s3() -> None:
     assert {"apprise", "pyrage", "obstore"} <= set(pinned)
 
 
+def test_the_image_has_time_zones_whatever_its_base_is() -> None:
+    assert re.search(r"^tzdata==\S+ \\$", (ROOT / "requirements.txt").read_text(), re.MULTILINE)
+
+
 def test_documented_commands_name_the_namespace_of_the_pod() -> None:
     manual = "".join(page.read_text() for page in (ROOT / "docs").glob("*.md"))
     commands = re.findall(r"kubectl .*etcdscope-0", manual)
