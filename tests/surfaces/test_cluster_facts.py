@@ -11,14 +11,20 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.mcp.text import check_lines
 from etcdscope.model.backup_status import BackupStatus
-from etcdscope.model.incident import Step
+from etcdscope.model.incident import Event, EventKind, Step
+from etcdscope.model.protocols import Evaluation
 from etcdscope.model.public import contract, received
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.kubernetes import BackupSnapshot
+from etcdscope.store.history import History
 from etcdscope.surfaces import brief, text
+from etcdscope.surfaces.report.history import StoredCluster, read_history, with_trends
+from etcdscope.surfaces.report.markdown import markdown
+from etcdscope.surfaces.report.objects import report_object
+from etcdscope.surfaces.report.period import period_report
 from etcdscope.surfaces.tui import cluster, fleet
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 from etcdscope.surfaces.web.exposition import exposition
@@ -113,3 +119,24 @@ def test_each_new_backup_is_reported_once_so_that_the_history_has_it():
         reported += [event.verdict.backup.last_good_at for event in events if event.verdict]
 
     assert reported == [BEGAN - 60, BEGAN + 20]
+
+
+@pytest.mark.parametrize(("until", "age"), [(100, "2 h"), (300, "2 min")])
+async def test_a_report_has_those_of_the_end_of_its_period(tmp_path, until, age):
+    saved = {0: BEGAN - 7100, 200: BEGAN + 180}
+    async with History.open(tmp_path) as store:
+        for second in range(0, 300, 5):
+            at, events = BEGAN + second, []
+            if second in saved:
+                verdict = upgrading(BackupStatus("found", saved[second]))
+                events = [Event(EventKind.VERDICT, at, "c1", verdict=verdict)]
+            store.append("c1", Evaluation(at, tuple(readings(at, second))), events)
+        await store.flush()
+        stored, span = StoredCluster("prod", ("c1",), {}), (BEGAN, BEGAN + until)
+        history = await read_history(store.archive, stored, span, ())
+        history = await with_trends(store.archive, stored, history)
+
+    (as_json,) = report_object([history]).clusters
+    report = markdown([*period_report([history], UTC)])
+    assert f"etcd 3.5.9 and 3.5.10 · last good backup {age} ago." in " ".join(report.split())
+    assert (as_json.versions, as_json.backup.state) == (("3.5.9", "3.5.10"), "found")
