@@ -61,11 +61,14 @@ class Agent:
     def has_a_verdict(self) -> bool:
         return '"event":"verdict"' in self.output.read_text().replace(" ", "")
 
-    def is_quiet(self) -> bool:
-        """Whether no warning or critical incident is open, and the chat has been told so."""
+    def has_resolved_all(self) -> bool:
+        """Whether no warning or critical incident is open."""
         latest = self.incidents.values()
-        is_open = any(one["event"] != "closed" and one["severity"] != "info" for one in latest)
-        return not is_open and all(message.resolved for message in self.chat[-1:])
+        return all(one["event"] == "closed" or one["severity"] == "info" for one in latest)
+
+    def is_quiet(self) -> bool:
+        """Whether everything is resolved, and the chat has been told so."""
+        return self.has_resolved_all() and all(message.resolved for message in self.chat[-1:])
 
 
 @asynccontextmanager
@@ -135,7 +138,8 @@ async def _receivers(agent: Agent) -> AsyncIterator[str]:
         body = await request.json()
         (details,) = body["attachments"]
         title, text = html.unescape(body["text"].strip("*")), html.unescape(details["text"])
-        agent.chat.append(ChatMessage(time.time(), title, text, details["color"] == "good"))
+        is_over = details["color"] == "good" or ", over" in title.partition(": ")[0]
+        agent.chat.append(ChatMessage(time.time(), title, text, is_over))
         return web.Response(text="ok")
 
     async def webhook(request: web.Request) -> web.Response:

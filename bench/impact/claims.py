@@ -58,6 +58,7 @@ _PATTERNS: Final = (
     (Topic.OUTAGE_LENGTH, rf"{_SERVICE} (?P<now>has) been unable to save changes for {_LEN}"),
     (Topic.OUTAGE_LENGTH, rf"{_SERVICE} could not save changes for {_LEN}(?=.*(?P<now>goes on))?"),
     (Topic.OUTAGE_LENGTH, rf"the outage lasted {_LEN}"),
+    (Topic.OUTAGE_LENGTH, rf"{_SERVICE} was available for .* observed, unavailable: {_LEN}"),
     (Topic.OUTAGE_LENGTH, rf"(?P<unavailable>unavailable): {_LEN}"),
     (Topic.STOPPED, rf"{_SERVICE} (?:(?P<now>cannot)|could not) save changes"),
     (Topic.STOPPED, r"clients (?P<now>are) still not served"),
@@ -90,7 +91,7 @@ _PATTERNS: Final = (
     ),
     (Topic.HUNG, rf"writes{_THROUGH} {_HAS}hung for (?:up to )?{_LEN}"),
     (Topic.NO_RENEWAL, rf"(?:none of \d+ node leases was|no node lease) renewed for {_LEN}"),
-    (Topic.OVER_AFTER, rf"over after {_LEN}"),
+    (Topic.OVER_AFTER, rf"over after:? {_LEN}"),
     (
         Topic.UNAFFECTED,
         r"(?:clients|pods and deployments|requests|writes) (?:(?P<now>are)|were) not affected",
@@ -107,7 +108,7 @@ _ABOUT_USERS: Final = re.compile(
 )
 _RISK: Final = re.compile(r"\b(can|could(?! not)|may|might|probably|if|when|once)\b", re.IGNORECASE)
 # The sentence that follows belongs to the one before it.
-_CONTINUED: Final = re.compile(r"\. (The last one goes on)")
+_CONTINUED: Final = re.compile(r"\. (The last one goes on|Unavailable:)")
 
 
 def claims(text: str) -> Iterator[Claim]:

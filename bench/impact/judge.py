@@ -112,13 +112,20 @@ def _statements(record: Record) -> Iterator[tuple[str, Claim, float | None]]:
                 seconds = _unix(event["outage_until"]) - _unix(event["outage_since"])
                 yield source, _length("outage_until - outage_since", seconds), at
     for name, text in record.documents.items():
-        yield from ((name, one, None) for one in claims(_prose(text)))
+        is_later = _begins_after_the_fault(record, text)  # then it need not count the outage
+        found = (one for one in claims(_prose(text)) if not (is_later and one.seconds == 0))
+        yield from ((name, one, None) for one in found)
     for cluster in record.report.get("clusters", ()):
         seconds = cluster["unavailable_seconds"]
         yield "report --json", _length("unavailable_seconds", seconds, of_etcd=True), None
         if kubernetes := cluster.get("kubernetes"):
             seconds = kubernetes["unavailable_seconds"]
             yield "report --json", _length("kubernetes.unavailable_seconds", seconds), None
+
+
+def _begins_after_the_fault(record: Record, document: str) -> bool:
+    found = re.search(r"First symptom: ([\d-]+ [\d:]+) \(UTC\)", document)
+    return found is not None and _unix(f"{found[1]}Z") > record.healed
 
 
 def _length(field: str, seconds: float, *, of_etcd: bool = False) -> Claim:

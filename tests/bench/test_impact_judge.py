@@ -78,6 +78,7 @@ RIGHT, WRONG = "right", "contradicted"
         ("slow", 35, "Most writes in etcd are failing: m1 is slow", WRONG),
         ("outage", 80, "Kubernetes could not save changes for 50 s in all, in 2 outages.", WRONG),
         ("slow", 80, "Writes hung for up to 30 s.", WRONG),
+        ("outage", 80, "Kubernetes was available for all observed. Unavailable: 9 s.", WRONG),
         ("outage", 80, "Over after 31 s.", RIGHT),
         ("outage", 80, "Over after 53 s.", WRONG),
         ("outage", 80, "The scheduler lost its leadership.", WRONG),

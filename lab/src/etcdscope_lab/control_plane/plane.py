@@ -145,10 +145,6 @@ class ControlPlane:
         first = self.nodes[0]
         await first.components[APISERVER].start()
         await _serving(first)  # it has created the default roles and namespaces
-        # For a minute or two, its metrics would still count none of them, unlike the others'.
-        if len(self.nodes) > 1:
-            await first.components[APISERVER].stop(grace_s=0)
-            first.components[APISERVER].exits.clear()
         for node in self.nodes:
             for component in node.components.values():
                 if not component.running:
@@ -208,6 +204,8 @@ class ControlPlane:
             f"--service-account-key-file={self._tls.cert}",
             f"--service-account-signing-key-file={self._tls.key}",
             "--service-cluster-ip-range=10.96.0.0/16",
+            # By default, the API servers count a new cluster's objects differently for minutes.
+            "--etcd-count-metric-poll-period=10s",
             "--shutdown-watch-termination-grace-period=2s",  # or open watches delay each stop
         )
 
