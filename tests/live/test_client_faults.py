@@ -105,7 +105,8 @@ async def test_failing_clients_get_a_true_message_and_no_healthy_check(kind, rat
 
         await application.repair()
         repaired = time.time()
-        assert await until(agent.is_quiet, RESOLVED_WITHIN_S), agent.incidents
+        assert agent.incidents, "the webhook has got no incident"
+        assert await until(agent.has_resolved_all, RESOLVED_WITHIN_S), agent.incidents
         assert not failed_share(application, kind.failing, repaired + 1)
 
 
