@@ -19,6 +19,7 @@ from etcdscope.app.short_check import (
     with_caveat,
 )
 from etcdscope.app.watching import open_engine
+from etcdscope.detect.facts.answers import requests_may_fail
 from etcdscope.detect.facts.apiserver_storage import decryption_in_doubt
 from etcdscope.detect.facts.apiservers import (
     all_apiservers_lost_etcd,
@@ -35,7 +36,6 @@ from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.stored_hashes import stored_hashes_pending
 from etcdscope.detect.facts.streams import rate_span
@@ -45,6 +45,7 @@ from etcdscope.detect.families.consensus.quorum import (
     cluster_unreachable,
 )
 from etcdscope.detect.families.kubernetes.apiservers import apiserver_unready
+from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.detect.status.cluster import voters_agree
 from etcdscope.detect.status.members import status, statuses
 from etcdscope.diagnose.step import State
@@ -72,8 +73,8 @@ CHANGES_TIMEOUT = 25.0
 KUBERNETES_TIMEOUT = 10.0
 # An idle API server writes every 10 s, and is scraped every 5 s until two writes show.
 WRITE_TIMEOUT = 27.0
-# Requests must fail for seven seconds, and the finding must last for two more.
-REQUESTS_TIMEOUT = 12.0
+# Ten requests must fail, in seven seconds or more, and the finding must last for two more.
+REQUESTS_TIMEOUT = 25.0
 # An API server is scraped again after 15 s, which may take 8 s.
 DECRYPTION_TIMEOUT = 23.0
 # Two rounds of hashes show which member is damaged.
@@ -342,7 +343,10 @@ def _longer_timeout(state: State, observe: float) -> float | None:
     if unhashed or difference_unconfirmed(state.window):
         return HASHES_TIMEOUT
     is_critical = any(i.severity is Severity.CRITICAL and not i.accepted for i in state.incidents)
-    if not is_critical and requests_may_fail(state.window, unless_known=True):
+    reported = {c for one in needing_attention(state.incidents) for c in (one.cause, *one.effects)}
+    if not (is_critical or errors_rising.id in reported) and requests_may_fail(
+        state.window, unless_known=True
+    ):
         return REQUESTS_TIMEOUT
     if not is_critical and _awaits_peers(state):
         return rate_span(state.window) + 2 * DEFAULT_SCRAPE_SECONDS

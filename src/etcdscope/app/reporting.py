@@ -3,10 +3,10 @@
 from pathlib import Path
 
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.disruption import Interval
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.availability import Interval
 from etcdscope.surfaces.report.history import (
     ClusterHistory,
     read_history,

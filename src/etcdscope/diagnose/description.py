@@ -1,11 +1,12 @@
 """Fills in an incident's title, evidence, effects, alternatives, impact and runbook."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
-from etcdscope.diagnose.causes import DISTURBING, STOPS_WRITES, UNREACHABLE
+from etcdscope.diagnose.causes import DISTURBING, UNREACHABLE
+from etcdscope.diagnose.impact import can_harm_clients, with_impact
 from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER, WRITTEN_KEY
 from etcdscope.diagnose.placeholders import (
     Values,
@@ -14,10 +15,11 @@ from etcdscope.diagnose.placeholders import (
     subject_values,
 )
 from etcdscope.diagnose.ranking import FindTest, no_test, rank_alternatives
-from etcdscope.diagnose.titles.effects import ClusterService
+from etcdscope.diagnose.risks import Redundancy
 from etcdscope.diagnose.titles.wording import title_of
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.commands.change_wording import UNKNOWN_WRITER
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import BlindSpot, Finding, Severity
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
@@ -51,12 +53,13 @@ class Context:
     interval: float = 0.0  # the scrape interval in seconds, if the data comes from Prometheus
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
     leader: str = ""  # its id, if one is known
-    writes_stopped: bool = False
-    may_serve_kubernetes: bool = True
-    has_quorum: bool = True  # enough voters are known to be up
-    # Returns a finding's impact on Kubernetes. It depends on the other fields only.
-    also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
-    service: Callable[[], ClusterService] = field(default=ClusterService, compare=False)
+    record: ServiceRecord = field(default_factory=ServiceRecord)
+    has_critical: bool = False  # some incident was critical at the last evaluation
+    # Returns what a cause can do now, given its finding and its effects.
+    risks: Callable[[Detector, Finding, Sequence[str]], str] = field(
+        default=lambda detector, *_: detector.impact, compare=False
+    )
+    redundancy: Callable[[], Redundancy] = field(default=Redundancy, compare=False)
     render: RunbookRenderer = field(default=render_plain_steps, compare=False)
     find_test: FindTest = field(default=no_test, compare=False)
     # Returns for how many seconds the fault of a finding is known to have existed.
@@ -86,7 +89,7 @@ def describe_incident(
         next_test=root.next_test or (str(test) if test else ""),
         alternatives=ranking.alternatives,
         test=test,
-        impact=_impact(detector, root, effects, context),
+        risk=context.risks(detector, root, effects),
         runbook=(
             *_wrong_data_warning(detector, context),
             *_with_writer(context.render(runbook, values), root),
@@ -95,7 +98,17 @@ def describe_incident(
         # Members that were removed meanwhile keep their names.
         names={**incident.names, **context.names},
     )
-    return replace(described, title_parts=title_of(described, context.service()))
+    title = title_of(described, context.redundancy(), root.variant)
+    return measured(replace(described, title_parts=title, impact=described.risk), context)
+
+
+def measured(incident: Incident, context: Context) -> Incident:
+    """Return the incident with what the service record holds now."""
+    if not can_harm_clients(incident):
+        return incident
+    return with_impact(
+        incident, context.record, context.redundancy(), beside_critical=context.has_critical
+    )
 
 
 def _command(written: str, values: Values, context: Context) -> str:
@@ -156,22 +169,3 @@ def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...
             " says so, unless no other data directory and no backup is left."
         ),
     )
-
-
-def _impact(detector: Detector, root: Finding, effects: tuple[str, ...], context: Context) -> str:
-    """Return the impact in the present state. Measurements replace the text on Kubernetes."""
-    measured = context.also(root) if detector.kubernetes else ""
-    only_etcd = measured or not context.may_serve_kubernetes
-    parts = [detector.etcd_impact if only_etcd and detector.etcd_impact else detector.impact]
-    if context.writes_stopped:
-        if detector.id in (DISTURBING | UNREACHABLE) - STOPS_WRITES:
-            parts.insert(0, "Nothing can be written at present.")
-    elif context.has_quorum:
-        if len(context.names) > 1:  # these sentences are about the other members
-            parts.append(detector.impact_if.get("the cluster serves", ""))
-        if "quorum-margin-zero" in effects and detector.id not in STOPS_WRITES:
-            parts.append("One more failure loses the quorum.")
-        if context.leader:
-            leads = root.subject.name == context.leader
-            parts.append(detector.impact_if.get("it leads" if leads else "it follows", ""))
-    return " ".join(filter(None, (*parts, measured)))

@@ -1,167 +1,85 @@
-"""The impact of an etcd incident on Kubernetes, where etcdscope watches it.
+"""Gives an incident its part of the service record: its outage, its impact and its effect."""
 
-Each detector declares its kind of ``kubernetes`` impact. This module describes that impact and adds
-measurements of failing writes, write latency and lease renewals.
-"""
+from collections.abc import Iterable
+from math import inf
+from typing import Final
 
-from collections.abc import Iterator, Sequence
+from etcdscope.diagnose.causes import DISTURBING, OUTAGE, STOPS_WRITES, SYMPTOMS
+from etcdscope.diagnose.risks import Redundancy
+from etcdscope.diagnose.titles.wording import is_about_service, with_present_effect
+from etcdscope.model.disruption import Disruption, Harm, ServiceRecord
+from etcdscope.model.finding import CLUSTER, Severity
+from etcdscope.model.impact import separate_outages
+from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
+from etcdscope.model.text.impact import controller_names, impact_text
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import KubernetesImpact
-from etcdscope.detect.facts.apiservers import (
-    APISERVER_LOOKBACK_SECONDS,
-    WRITE_VERBS,
-    is_single_process,
-    write_failure_rates,
-)
-from etcdscope.detect.facts.kubernetes_use import serves_kubernetes
-from etcdscope.detect.facts.nodes import apiserver_name, apiservers, kubernetes_fact, pinned_to
-from etcdscope.detect.families.consensus.leadership import leader_missing
-from etcdscope.detect.status.voters import voters
-from etcdscope.diagnose.causes import STOPS_WRITES
-from etcdscope.diagnose.lifecycle.state import Tracking
-from etcdscope.model.finding import CLUSTER, Finding, Severity
-from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_LEASES
-from etcdscope.model.text.formatting import join_with_and
-from etcdscope.model.timeseries.measurements import Measurements
-from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.kubernetes import Leases
-
-_SENTENCES: dict[KubernetesImpact, str] = {
-    "writes stop": (
-        "running pods keep running, but nothing can be deployed, changed or rescheduled. After 40 s"
-        " without lease renewals nodes become NotReady."
-    ),
-    "writes are slow": (
-        "deployments and status updates are slow. Past 10 s controllers lose their leader election,"
-        " and node leases are renewed late."
-    ),
-    "one API server": (
-        "API servers that use other members still work. Running pods and deployments are not"
-        " affected."
-    ),
-    "no margin": "if one more member fails, deployments and all changes stop.",
-    "quota fills up": (
-        "once the quota is used up, every create and update fails, also of node"
-        " leases: nodes become NotReady, while their pods keep running."
-    ),
-    "data differ": (
-        "API servers may return different objects, and controllers undo each other's changes."
-        " Do not drain or restart anything before you have compared the data."
-    ),
-    "reads wait": "gets and lists are slow, and controllers act on old state.",
-    "overload": (
-        "one client or resource slows down all others. API servers respond late, or with 429."
-    ),
-    "informers relist": (
-        "informers list again (410 Gone), which loads API servers and etcd for minutes."
-    ),
-    "no membership changes": (
-        "until this is fixed, control-plane nodes cannot join, leave or be upgraded."
-    ),
-    "certificates": (
-        "API servers lose etcd at their next connection, for example after a restart of either."
-    ),
-    "no backup": "if the data is lost, only the objects of the last good backup can be restored.",
-}
-_ONLY_MEMBER = (
-    "In Kubernetes: this is the only member. While it does not serve, nothing can be deployed."
-)
-_IMPACT = {d.id: d.kubernetes for d in DETECTORS if d.kubernetes}
+_HARM_CLIENTS: Final = DISTURBING | SYMPTOMS | OUTAGE | STOPS_WRITES
+# The first sign of a fault may come this long after a disruption that it caused has ended.
+DETECTION_SECONDS: Final = 3.0
 
 
-# These sentences are true only while the cluster serves.
-_WHILE_SERVING = ("one API server", "no margin", "writes are slow")
-# A write is measured when it ends. With any other impact, a slow one is left from another fault.
-_DELAYS_WRITES = ("one API server", "writes are slow", "reads wait", "overload")
-# An ordinary election is over before anybody reads of it.
-_ELECTION = (leader_missing.id, CLUSTER)
-
-
-def writes_are_stopped(window: Window, tracking: Tracking, findings: Sequence[Finding]) -> bool:
-    """Return whether nothing can be written: there is no quorum or no leader, or an alarm."""
-    if window.voters and len(window.voters) - len(voters(window).unavailable) < window.quorum:
-        return True
-    election = tracking.tracks.get(_ELECTION)
-    is_long = election is not None and election.seconds >= leader_missing.opens_after
-    return any(
-        finding.detector in STOPS_WRITES
-        and finding.severity is Severity.CRITICAL
-        and (finding.key != _ELECTION or is_long)
-        for finding in findings
+def can_harm_clients(incident: Incident) -> bool:
+    """Return False for notes, and for faults such as a stale backup, which no client notices."""
+    if incident.severity is Severity.INFO and not incident.disruptions:
+        return False
+    causes = (incident.cause, *incident.effects)
+    return (
+        bool(incident.disruptions)
+        or is_about_service(incident)
+        or not _HARM_CLIENTS.isdisjoint(causes)
     )
 
 
-def kubernetes_impact(window: Window, root: Finding, *, writes_stopped: bool = False) -> str:
-    """Return the finding's impact on Kubernetes; empty unless this is the watched one's etcd."""
-    if not serves_kubernetes(window):
-        return ""
-    impact = _IMPACT.get(root.detector)
-    if writes_stopped and impact in _WHILE_SERVING:
-        impact = "writes stop"
-    elif not writes_stopped and impact == "writes stop" and root.severity < Severity.CRITICAL:
-        # Such as a hung disk on a follower.
-        impact = "one API server" if root.subject.kind == "member" else None
-    parts = [f"In Kubernetes: {_SENTENCES[impact]}"] if impact else []
-    if impact == "one API server" and len(window.voters) == 1:
-        parts = [_ONLY_MEMBER]
-    elif impact == "one API server":
-        parts.extend(_pinned_apiservers(window, root))
-    if impact and root.severity > Severity.INFO:
-        parts.extend(_measurements(window, impact))
-    return " ".join(parts)
+def record_needed_since(incidents: Iterable[Incident]) -> float:
+    return min(
+        (one.since - DETECTION_SECONDS for one in incidents if can_harm_clients(one)), default=inf
+    )
 
 
-def _pinned_apiservers(window: Window, root: Finding) -> Iterator[str]:
-    """Yield the API servers that use only this member."""
-    if root.subject.kind != "member":
-        return
-    nodes = pinned_to(window, root.subject.name)
-    if nodes:
-        names, plural = join_with_and(sorted(nodes)), len(nodes) > 1
-        yield (
-            f"API server{'s' if plural else ''} on {names}"
-            f" {'fail' if plural else 'fails'} with this"
-            " member, because its --etcd-servers names no other."
-        )
+def with_impact(
+    incident: Incident, record: ServiceRecord, redundancy: Redundancy, *, beside_critical: bool
+) -> Incident:
+    """Return the incident with what clients have got since it began, whatever caused that.
+
+    ``beside_critical``: some incident of the cluster is critical.
+    """
+    during = record.during(incident.since - DETECTION_SECONDS)
+    disruptions = tuple(one for one in during if _is_worth_keeping(one, redundancy))
+    incident = replace(
+        incident,
+        disruptions=disruptions,
+        impact=" ".join(filter(None, (impact_text(disruptions), incident.risk))),
+    )
+    has_other_cause = beside_critical and incident.severity < Severity.CRITICAL
+    incident = _with_outage(incident, has_other_cause=has_other_cause)
+    return with_present_effect(incident, redundancy, has_other_cause=has_other_cause)
 
 
-def _measurements(window: Window, impact: KubernetesImpact) -> Iterator[str]:
-    """Yield measurements of the worst API server, and of the node leases."""
-    endpoints = [e for e in apiservers(window) if is_single_process(window, e)]
-    failing = [
-        (rates.now, e)
-        for e in endpoints
-        if (rates := write_failure_rates(window, e)) and rates.now > 0
-    ]
-    if failing:
-        share, endpoint = max(failing)
-        percent = "under 1" if share < 0.01 else f"{share * 100:.0f}"
-        yield (
-            f"Measured: {percent} % of the writes through {apiserver_name(window, endpoint)} fail."
-        )
-    latencies = [
-        (p99.value, e)
-        for e in endpoints
-        for verb in WRITE_VERBS
-        if (
-            p99 := Measurements(window, e).quantile(
-                APISERVER_SECONDS, 0.99, verb, over=APISERVER_LOOKBACK_SECONDS
-            )
-        )
-        and p99.value > 1
-    ]
-    if latencies and impact in _DELAYS_WRITES:
-        seconds, endpoint = max(latencies)
-        yield (
-            f"Measured: writes through {apiserver_name(window, endpoint)} take"
-            f" {seconds:.1f} s (p99)."
-        )
-    leases = kubernetes_fact(window, KUBE_LEASES, Leases)
-    if leases and leases.total:
-        renewal_age = window.now - leases.newest
-        if renewal_age > 15.0:
-            yield f"Measured: no node lease renewed for {renewal_age:.0f} s."
-        elif impact != "writes stop":  # otherwise the renewals are from before the fault
-            fresh = leases.total - leases.expired
-            yield f"Measured: {fresh} of {leases.total} nodes renew their leases."
+def awaited_controllers(incident: Incident) -> str:
+    """Return what keeps an incident open until it is known what it did to the controllers."""
+    if awaited := [one for one in incident.disruptions if one.awaits_a_controller]:
+        return f"no new renewal of the Lease of {controller_names(awaited)} has been seen"
+    if replaced := [one for one in incident.disruptions if one.ended_a_controller and one.ongoing]:
+        return f"a successor has just taken over from {controller_names(replaced)}"
+    return ""
+
+
+def _is_worth_keeping(one: Disruption, redundancy: Redundancy) -> bool:
+    if one.harm is Harm.UNOBSERVED:  # a managed control plane shows no etcd at any time
+        return one.affected == CLUSTER and one.is_notable and bool(redundancy.voters)
+    return one.ongoing or one.is_notable
+
+
+def _with_outage(incident: Incident, *, has_other_cause: bool) -> Incident:
+    """Note the times of its latest outage. One that another incident reports is not its own."""
+    if not (periods := separate_outages(incident.disruptions)):
+        return incident
+    began, ended = periods[-1]
+    known = incident.outage_began_at
+    is_known = known is not None and began - DETECTION_SECONDS <= known <= ended
+    goes_on = any(one.is_outage and one.ongoing for one in incident.disruptions)
+    is_new = incident.severity is Severity.CRITICAL or (goes_on and not has_other_cause)
+    if not (is_known or is_new):
+        return incident
+    return replace(incident, outage_began_at=began, outage_ended_at=None if goes_on else ended)

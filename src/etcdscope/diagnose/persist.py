@@ -71,6 +71,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         closures=persisted.closures,
         roster=updated_roster(persisted.known_roster(), window.members),
         kubernetes=current_use(window, persisted.kubernetes),
+        record=persisted.record,
     )
 
 

@@ -11,15 +11,14 @@ from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.recovery import recovering_members
 from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.scrape_catalog import scrape_detectors
+from etcdscope.detect.service.record import advanced_record
 from etcdscope.detect.status.cluster import failing_voters
 from etcdscope.detect.status.members import statuses
-from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.closures import close_incidents, updated_closures, without_closed
@@ -28,7 +27,7 @@ from etcdscope.diagnose.endings import with_endings
 from etcdscope.diagnose.fillers import updated_fillers
 from etcdscope.diagnose.holding.rules import present_faults
 from etcdscope.diagnose.holding.wrong_data import members_with_wrong_data
-from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
+from etcdscope.diagnose.impact import record_needed_since
 from etcdscope.diagnose.lifecycle.episodes import fault_age
 from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.grace import updated_grace
@@ -39,8 +38,8 @@ from etcdscope.diagnose.member_state import statuses_of
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
+from etcdscope.diagnose.risks import redundancy, risks
 from etcdscope.diagnose.runner import run_detectors
-from etcdscope.diagnose.titles.effects import cluster_service
 from etcdscope.diagnose.triage import (
     run_affected_detectors,
     with_rationing_noted,
@@ -143,11 +142,12 @@ class State(Struct, frozen=True):
         """Return the state with the open and the recently closed incidents of the previous run."""
         closed = (*self.tracking.closed, *(one for one in incidents if not one.open))
         incidents = [incident for incident in incidents if incident.open]
-        # The stored impact is that of another moment. The detector's holds in every state.
-        impacts = {detector.id: detector.impact for detector in self.detectors}
+        # The stored impact is that of another moment. The detector's risk holds in every state.
+        general = {detector.id: detector.impact for detector in self.detectors}
+        with_risks = ((one, general.get(one.cause, one.impact)) for one in incidents)
         restored = tuple(
-            OpenIncident.restored(replace(one, impact=impacts.get(one.cause, one.impact)), now)
-            for one in incidents
+            OpenIncident.restored(replace(one, impact=risk, risk=risk), now)
+            for one, risk in with_risks
         )
         threshold = self.limits.get(cluster_unobserved.id, cluster_unobserved.limits)["warning"]
         unknown = [i.since - threshold for i in incidents if i.cause == cluster_unobserved.id]
@@ -198,7 +198,10 @@ def diagnose(
     if (fillers, closures) != (persisted.fillers, persisted.closures):
         window = replace(window, persisted=replace(persisted, fillers=fillers, closures=closures))
     since = unknown_since(state, window)
-    return _evaluate(state, replace(window, unknown_since=since, statuses=statuses(window)), scope)
+    window = replace(window, unknown_since=since, statuses=statuses(window))
+    record = advanced_record(window, record_needed_since(o.incident for o in state.tracking.open))
+    window = replace(window, persisted=replace(window.persisted, record=record))
+    return _evaluate(state, window, scope)
 
 
 def unknown_since(state: State, window: Window) -> float | None:
@@ -379,7 +382,6 @@ def _blind_spots(
 
 
 def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
-    stopped = writes_are_stopped(window, state.tracking, findings)
     faults = {*(finding.key for finding in findings), *(o.cause for o in state.tracking.open)}
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
@@ -390,11 +392,10 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         interval=window.interval,
         wrong_data=members_with_wrong_data(window, state.tracking),
         leader=leader(window),
-        writes_stopped=stopped,
-        has_quorum=len(voters(window).available) >= window.quorum,
-        may_serve_kubernetes=may_serve_kubernetes(window),
-        also=partial(kubernetes_impact, window, writes_stopped=stopped),
-        service=partial(cluster_service, window, writes_stopped=stopped),
+        record=window.persisted.record,
+        has_critical=any(o.incident.severity is Severity.CRITICAL for o in state.tracking.open),
+        risks=partial(risks, window),
+        redundancy=partial(redundancy, window),
         render=lambda steps, values: state.fit_to(window, steps, values, faults),
         find_test=state.find_test,
         fault_age=partial(fault_age, window),

@@ -94,6 +94,8 @@ class NodeObject(KubernetesObject, frozen=True, kw_only=True):
 class _LeaseSpec(Struct, frozen=True, rename="camel"):
     lease_duration_seconds: float | None = None
     renew_time: str | None = None
+    acquire_time: str | None = None
+    holder_identity: str | None = None
 
 
 class LeaseObject(KubernetesObject, frozen=True, kw_only=True):

@@ -13,6 +13,7 @@ from etcdscope.masking.texts import address, endpoint, identifier, key, opaque, 
 from etcdscope.model import cluster, persisted, signal, signal_kubernetes
 from etcdscope.model.closure import Closure
 from etcdscope.model.commands import changes
+from etcdscope.model.disruption import Disruption
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import SELF, Evidence, Limits, Subject
 from etcdscope.model.high_value import HighValue
@@ -116,6 +117,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal_kubernetes.KUBE_APIS: None,
     signal_kubernetes.KUBE_ASKED: prose,
     signal_kubernetes.KUBE_BACKUP_JOBS: None,
+    signal_kubernetes.KUBE_CONTROLLERS: None,
     signal_kubernetes.KUBE_KEYS: word,
     signal_kubernetes.KUBE_LEASES: None,
     signal_kubernetes.KUBE_NAMESPACES: None,
@@ -185,6 +187,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
     kubernetes.Apis: {"unavailable": key},
     kubernetes.BackupJob: {"schedule": texts.schedule, **_each(key, "namespace name")},
     kubernetes.BackupSnapshot: {"path": opaque, **_each(prose, "why suspect")},
+    kubernetes.ControllerLease: {"name": word, **_each(address, "node former_node")},
     kubernetes.Ending: {"reason": word},
     kubernetes.Health: {"failing": texts.health_check},
     kubernetes.Leaving: {"name": key, "conditions": prose, "finalizers": opaque},
@@ -223,6 +226,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         "says": prose,
         **_each(word, "signal unit source derived_from"),
     },
+    Disruption: {"affected": Whole(_subject), "name": address, "reason": word},
     Clause: _each(prose, "present past"),
     Incident: {
         "subject": Whole(_subject),
@@ -232,7 +236,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         **_each(texts.incident_id, "id merged_into"),
         **_each(identifier, "cluster failed_together"),
         **_each(word, "cause effects ended_by"),
-        **_each(prose, "summary cause_summary impact next_test note accepted"),
+        **_each(prose, "summary cause_summary impact risk next_test note accepted"),
         **_each(_EMPTIED, "ruled_out runbook alternatives"),
     },
 }

@@ -9,6 +9,7 @@ from msgspec import Struct, field
 from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Role
+from etcdscope.model.disruption import Disruption
 from etcdscope.model.episode import FaultEpisode
 from etcdscope.model.finding import (
     Alternative,
@@ -93,13 +94,15 @@ class Incident(Struct, frozen=True):
     ``episodes``: how many times an intermittent cause has occurred.
     ``hold_seconds``: how long the incident stays open in case the cause recurs.
     ``failed_together``: ids of other members that went down with the subject.
-    ``outage_ended_at``: when a finding that stops writes was last seen. It is None during such an
-        outage, or if there was none.
     ``merged_into``: the id of the incident that continues this one after a merge.
     ``accepted``: the reason, if the user has accepted the incident. It then affects no verdict and
         no receiver. ``accepted_until``: when that ends, if it does.
     ``ended_by``: what closed the incident, if that is known.
-    ``outage_began_at``: when a warning turned into an outage, which is later than ``since``.
+    ``outage_began_at``, ``outage_ended_at``: its latest outage, as the service record has it. The
+        end is None while it lasts.
+    ``disruptions``: those of the service record since it began. The data of earlier
+        releases has none, and its ``impact`` was looked up from the cause.
+    ``impact``: the sentences on its disruptions, and then ``risk``, which is what its cause can do.
     ``episode``: the latest period in which the fault itself was a warning or critical.
     ``closure``: set if a person has closed the incident as intended.
     ``title_parts``: None in the data of earlier releases.
@@ -140,6 +143,8 @@ class Incident(Struct, frozen=True):
     episode: FaultEpisode | None = None
     closure: Closure | None = None
     title_parts: Title | None = None
+    disruptions: tuple[Disruption, ...] = ()
+    risk: str = ""
 
     @property
     def worded(self) -> Title:

@@ -4,6 +4,7 @@ from msgspec import Struct, field
 
 from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Certificate, Member
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.roster import Roster, RosterEntry, updated_roster
 from etcdscope.model.values.location import MemberLocation
 
@@ -72,6 +73,7 @@ class PersistedState(Struct, frozen=True):
     ``endpoints``: the polled URLs. ``term``: the highest of all members. ``platform``: the last one
     that was recognized, as in ``model/knowledge/place.py``. ``roster``: also has former members.
     ``kubernetes``: the last ``KubernetesUse``, if there was one.
+    ``record``: its recent disruptions.
     """
 
     home: str = ""
@@ -87,6 +89,7 @@ class PersistedState(Struct, frozen=True):
     closures: tuple[Closure, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
     kubernetes: str = ""
+    record: ServiceRecord = field(default_factory=ServiceRecord)
 
     def known_roster(self) -> Roster:
         """Return the roster. Earlier releases saved none, so theirs is made from the members."""

@@ -278,6 +278,9 @@ GRPC_STARTED = _counter(
 SNAPSHOT_MESSAGES = _counter(
     "snapshot_messages", "grpc_server_msg_sent_total", where=(("grpc_method", "Snapshot"),)
 )
+_watch_messages = partial(_counter, where=(("grpc_method", "Watch"),), direct_only=True)
+WATCH_REQUESTS = _watch_messages("watch_requests", "grpc_server_msg_received_total")
+WATCH_RESPONSES = _watch_messages("watch_responses", "grpc_server_msg_sent_total")
 CLIENT_RECEIVED_BYTES = _traffic(
     "client_received_bytes", "etcd_network_client_grpc_received_bytes_total"
 )
@@ -288,7 +291,7 @@ EVENTS_SENT = _counter("events_sent", "etcd_debugging_mvcc_events_total")
 EVENTS_PENDING = _number("events_pending", "etcd_debugging_mvcc_pending_events_total")
 SLOW_WATCHERS = _number("slow_watchers", "etcd_debugging_mvcc_slow_watcher_total")
 WATCHERS = _number("watchers", "etcd_debugging_mvcc_watcher_total")
-WATCH_STREAMS = _number("watch_streams", "etcd_debugging_mvcc_watch_stream_total")
+WATCH_STREAMS = _number("watch_streams", "etcd_debugging_mvcc_watch_stream_total", keep=320.0)
 # etcd 3.7 has the first metric from its first write on. The second needs --metrics=extensive.
 # A quantile needs all buckets, and reading them from a Prometheus would slow every query.
 WRITE_SECONDS = _durations(
@@ -303,6 +306,9 @@ WRITE_SECONDS = _durations(
 LEASES_GRANTED = _counter("leases_granted", "etcd_debugging_lease_granted_total")
 LEASES_REVOKED = _counter("leases_revoked", "etcd_debugging_lease_revoked_total")
 LEASES_EXPIRED = _counter("leases_expired", "etcd_debugging_server_lease_expired_total")
+LEASES_RENEWED = _counter(
+    "leases_renewed", "etcd_debugging_lease_renewed_total", keep=320.0, direct_only=True
+)
 TXN_APPLIES = _durations(
     "txn_applies", "etcd_server_apply_duration_seconds", where=(("op", "Txn"),), first=(3, 5, 0)
 )

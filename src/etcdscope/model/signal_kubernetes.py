@@ -34,6 +34,7 @@ BACKUPS = "backup:files"
 _kube = partial(declare, SourceName.KUBERNETES)
 KUBE_NODES = _kube(FACT, "kube_nodes")
 KUBE_LEASES = _kube(FACT, "kube_leases")
+KUBE_CONTROLLERS = _kube(FACT, "kube_controllers")
 KUBE_PODS = _kube(FACT, "kube_pods", keep=RETENTION_15M_SECONDS)
 KUBE_NAMESPACES = _kube(FACT, "kube_namespaces")
 KUBE_APIS = _kube(FACT, "kube_apis")

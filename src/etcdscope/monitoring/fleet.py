@@ -379,6 +379,7 @@ class ClusterWatcher:
             with bugs_logged():
                 self._persisted_states.keep(engine.state.window)
                 key = self.key or self._cluster() or self._fallback_key
+                shared.history.keep_record(key, engine.state.window.persisted.record)
                 shared.history.append(key, evaluation, events, steady=engine.schedule.is_steady)
         if shared.exporter and shared.outbox and shared.outbox.wants_history:
             with bugs_logged():

@@ -6,11 +6,11 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from etcdscope.detect.facts.answers import requests_may_fail
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.reachability import not_following
-from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.diagnose.step import State

@@ -17,7 +17,7 @@ from etcdscope.model.protocols import Clock, DeliveryError, Sink
 from etcdscope.model.records import replace
 from etcdscope.sinks.http import BusyError, Post, RefusedError, RejectedError
 from etcdscope.sinks.matchers import LabelMatcher
-from etcdscope.sinks.notification import Notification, Summary
+from etcdscope.sinks.notification import Delay, Notification, Summary
 from etcdscope.sinks.pending import Pending, Selection
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.queue_file import QueueEntry
@@ -30,6 +30,8 @@ FIRST_RETRY_SECONDS: Final = 0.5
 MAX_RETRY_SECONDS: Final = 60.0
 # How often a message that waits for the partner is considered again.
 GATE_SECONDS: Final = 1.0
+# A message that people get this long after it was written says so.
+LATE_SECONDS: Final = 60.0
 INCIDENT_EVENTS: Final = frozenset({EventKind.OPENED, EventKind.CHANGED, EventKind.CLOSED})
 
 _notification_decoder: Final = msgspec.msgpack.Decoder(Notification)
@@ -307,6 +309,12 @@ class Delivery:
             raise RefusedError(
                 f"queued by another version of etcdscope: {error}; dropped"
             ) from None
+        if self._scheduler:
+            now, is_outdated = self.clock.now(), self._scheduler.is_outdated
+            messages = [
+                _with_delay(message, now, outdated=is_outdated(entry))
+                for entry, message in zip(entries, messages, strict=True)
+            ]
         if self.gate:
             messages = [*map(self.gate.as_reply, messages)]
         if self._is_summary(entries):
@@ -375,6 +383,11 @@ class Delivery:
             await not_empty.wait()
             return
         await _wait_for_any(not_empty.wait(), self.clock.sleep(self.receiver.resend_seconds))
+
+
+def _with_delay(message: Notification, now: float, *, outdated: bool) -> Notification:
+    late = now - message.at
+    return replace(message, delay=Delay(late, outdated)) if late >= LATE_SECONDS else message
 
 
 async def _wait_for_any(*awaitables: Awaitable[object]) -> None:

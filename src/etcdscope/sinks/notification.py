@@ -36,12 +36,20 @@ class NotificationThread(Struct, frozen=True):
     alias: str = ""
 
 
+class Delay(Struct, frozen=True):
+    """By how many seconds a message is late. ``outdated``: a later one of its thread is queued."""
+
+    seconds: float
+    outdated: bool = False
+
+
 class Notification(Event, frozen=True):
     """A queued event. Those that version 0.1 queued have an empty ``thread``.
 
     ``reminder``: nothing has changed, but the incident is still open. ``state``: what the
     notification policy remembers after this message. ``present``: of the cluster. ``alert``: the
     cause and subject in the labels of its alert. ``keys``: of its alerts at a pager.
+    ``delay``: set at its delivery, if that is late.
     """
 
     thread: NotificationThread = NotificationThread()
@@ -50,6 +58,7 @@ class Notification(Event, frozen=True):
     present: Present = Present()
     alert: AlertIdentity | None = None
     keys: AlertKeys = AlertKeys()
+    delay: Delay | None = None
 
     @classmethod
     def of(cls, event: Event, thread: NotificationThread) -> "Notification":

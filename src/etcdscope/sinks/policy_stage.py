@@ -25,6 +25,7 @@ from etcdscope.diagnose.policy.thread import (
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind, Incident, Verdict
+from etcdscope.model.public.retrospect import with_final_impact
 from etcdscope.model.records import replace
 from etcdscope.model.thread_state import ThreadState
 from etcdscope.sinks import withheld
@@ -258,7 +259,9 @@ class PolicyStage:
         )
 
     def _hand_over(self, owner: TrackedIncident, successor: TrackedIncident) -> None:
-        successor.sent[self.name] = owner.sent.pop(self.name)
+        last = owner.sent.pop(self.name)
+        told = with_final_impact(last.about, owner.incident)  # the thread's end is to cover both
+        successor.sent[self.name] = replace(last, incident=told)
         self._set_quiet_since(successor, None)
         self.routes.save(owner)
         self.routes.save(successor)

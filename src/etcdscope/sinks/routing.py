@@ -400,8 +400,9 @@ class Router:
             of_cluster = (one for one in self._open if one.cluster == tracked.cluster)
             others = [one.incident for one in of_cluster if one is not tracked and not one.agent]
             message = replace(message, present=present_at_end(self.verdict_of(tracked), others))
-        # A gap was over when it was reported. Only a receiver with alerts needs its end.
-        if not (message.about.cause == GAP_CAUSE and self._receivers[name].summarizes):
+        # Of what was over when it was reported, only a receiver with alerts needs the end.
+        was_over = message.about.cause == GAP_CAUSE or last.state.past
+        if not (was_over and self._receivers[name].summarizes):
             self._queue.put(name, encode_event(message))
         del tracked.sent[name]
         self.save(tracked)

@@ -41,6 +41,12 @@ class Scheduler:
             for one in self._pending.values()
         )
 
+    def is_outdated(self, entry: QueueEntry) -> bool:
+        """Return whether a later message of the same thread is waiting behind this one."""
+        own = self._pending.get(entry.seq)
+        later = (one for seq, one in self._pending.items() if seq > entry.seq)
+        return own is not None and any(one.thread == own.thread for one in later)
+
     def select(self, entries: Iterable[QueueEntry], now: float) -> Selection:
         known = self._pending
         self._pending = {one.seq: known.get(one.seq) or self._read(one) for one in entries}

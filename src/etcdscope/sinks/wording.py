@@ -6,8 +6,10 @@ from typing import Final
 
 from etcdscope.diagnose.lifecycle.wording import RECOVERING
 from etcdscope.model.incident import EventKind, Incident, Step
+from etcdscope.model.public.retrospect import began_at, over_at
 from etcdscope.model.runbook import outline
 from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
+from etcdscope.model.text.impact import ALIKE_SECONDS, impact_text
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.title import capitalized
 from etcdscope.sinks.notification import Notification
@@ -18,6 +20,7 @@ MAX_SCOPE_CHARACTERS: Final = 200
 MAX_HEADLINE_CHARACTERS: Final = 200
 MAX_STILL_OPEN: Final = 3
 RESOLVED: Final = "Resolved"
+_IS_OVER: Final = "The fault itself is over."
 _END_LABELS: Final = {
     "removal": "Removed",
     "threshold": "Threshold changed",
@@ -29,14 +32,17 @@ _END_LABELS: Final = {
 def title(message: Notification) -> str:
     """Return the cluster, the state of the incident, and one sentence that is never cut."""
     cluster = one_line(message.cluster_title, MAX_SCOPE_CHARACTERS)
-    return f"[{cluster}] {state(message)}: {headline(message)}"
+    late = f" (delayed by {elapsed(message.delay.seconds)})" if message.delay else ""
+    return f"[{cluster}] {state(message)}{late}: {headline(message)}"
 
 
 def headline(message: Notification) -> str:
     """Return the effect and the cause. An end begins with the present, if that is known."""
     incident, present = message.about, message.present
     parts = incident.worded
-    if not _is_over(message):
+    if message.delay and message.delay.outdated:
+        sentence = parts.past
+    elif not _is_over(message):
         sentence = parts.present
     elif incident.title_parts is None or incident.ended_by not in ("recovery", "removal"):
         sentence = parts.past
@@ -62,6 +68,8 @@ def state(message: Notification) -> str:
         return "Continues in another incident"
     if message.kind is EventKind.CLOSED:
         return "Accepted" if incident.accepted else _END_LABELS.get(incident.ended_by, RESOLVED)
+    if message.state.past:
+        return f"{incident.severity}, over"
     if message.reminder:
         return f"{incident.severity}, still open"
     if message.kind is EventKind.CHANGED:
@@ -74,6 +82,8 @@ def brief_details(message: Notification, command: str = "{}") -> list[str]:
     incident = message.about
     if message.kind is EventKind.CLOSED:
         return _with_context(message, [_ending(incident), _past(message), *_present(message)])
+    if message.state.past:  # the steps are for a fault that is present
+        return _with_context(message, [impact_text(incident.disruptions, over=True), _IS_OVER])
     lines = [summary(message), _impact(incident), *first_step(incident, command)]
     return _with_context(message, lines)
 
@@ -81,7 +91,7 @@ def brief_details(message: Notification, command: str = "{}") -> list[str]:
 def versions(message: Notification, command: str) -> Iterator[list[str]]:
     """Yield the text for a chat, and then shorter versions that keep the step."""
     yield brief_details(message, command)
-    if message.kind is not EventKind.CLOSED:
+    if message.kind is not EventKind.CLOSED and not message.state.past:
         step = [*map(one_line, first_step(message.about, command))]
         yield _with_context(message, [_impact(message.about), *step])
         yield step
@@ -90,7 +100,7 @@ def versions(message: Notification, command: str) -> Iterator[list[str]]:
 def full_details(message: Notification, command: str) -> list[str]:
     """Return the lines of an e-mail. The start of an incident has all evidence and all steps."""
     incident = message.about
-    if message.kind is not EventKind.OPENED:
+    if message.kind is not EventKind.OPENED or message.state.past:
         return brief_details(message, command)
     steps = numbered_steps(incident.runbook, command)
     lines = [summary(message), _impact(incident), *reasons(incident), *steps]
@@ -112,10 +122,7 @@ def _past(message: Notification) -> str:
     incident = message.about
     if not (_is_over(message) and incident.title_parts):
         return summary(message) and f"It was: {summary(message)}"
-    effect = incident.title_parts.effect
-    if effect is None or title(message).endswith(incident.title_parts.past):
-        return ""
-    return f"In that time, {effect.past}."
+    return impact_text(incident.disruptions, over=True)
 
 
 def _present(message: Notification) -> Iterator[str]:
@@ -132,27 +139,35 @@ def _impact(incident: Incident) -> str:
 
 
 def _ending(incident: Incident) -> str:
-    note = f"Recovered. {incident.note}" if incident.ended_by == "recovery" else incident.note
-    began, ended = incident.outage_began_at, incident.outage_ended_at
-    if not (began and ended):
-        return note
-    if incident.accepted and not note.endswith((".", "!", "?")):
-        note += "."
-    return f"{note} The outage lasted {elapsed(ended - began)}."
+    return f"Recovered. {incident.note}" if incident.ended_by == "recovery" else incident.note
 
 
 def _with_context(message: Notification, lines: Iterable[str]) -> list[str]:
     incident = message.about
-    started = f"Started {utc_time(incident.since)}"
-    if incident.outage_began_at:
-        started += f", the outage {utc_time(incident.outage_began_at)}"
     labels = (f"{name}={value}" for name, value in message.thread.labels.items())
     cluster_id = [f"cluster_id={incident.cluster}"] if message.thread.alias else []
     context = ", ".join((f"cause={incident.cause}", *cluster_id, *labels))
     return [
-        *(one_line(line) for line in lines if line),
-        one_line(f"{started} · {context}", MAX_CONTEXT_CHARACTERS),
+        *(one_line(line) for line in (_lateness(message), *lines) if line),
+        one_line(f"{_times(message)} · {context}", MAX_CONTEXT_CHARACTERS),
     ]
+
+
+def _lateness(message: Notification) -> str:
+    if message.delay is None:
+        return ""
+    newer = ", and a newer one follows" * message.delay.outdated
+    return f"This message is late: it was written at {utc_time(message.at)}{newer}."
+
+
+def _times(message: Notification) -> str:
+    incident, began = message.about, began_at(message.about)
+    times = f"Started {utc_time(began)}"
+    if (outage := incident.outage_began_at) and outage - began >= ALIKE_SECONDS:
+        times += f", the outage {utc_time(outage)}"
+    if message.resolved and incident.closed_at and incident.ended_by == "recovery":
+        times += f", ended {utc_time(over_at(incident, incident.closed_at))}"
+    return times
 
 
 def first_step(incident: Incident, command: str) -> Iterator[str]:

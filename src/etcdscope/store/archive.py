@@ -18,10 +18,11 @@ from typing import Concatenate, Final, ParamSpec, TypeVar
 
 import apsw
 
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.model.source import SourceName
-from etcdscope.store import charts, flight, ledger, summaries
+from etcdscope.store import charts, disruptions, flight, ledger, summaries
 from etcdscope.store.charts import Wanted
 from etcdscope.store.codec import FrameTally
 from etcdscope.store.database import FILE, open_for_reading, translated
@@ -151,6 +152,10 @@ class Archive:
 
     async def open_incidents(self, cluster: str) -> list[Incident]:
         return await self._of(ledger.open_incidents, cluster)
+
+    async def record(self, cluster: str, begin: float, end: float) -> ServiceRecord:
+        """Return the service record with the disruptions that overlap a period."""
+        return await self._of(disruptions.read, cluster, begin, end)
 
     async def recall(self, cluster: str, key: str) -> Made:
         """Return the value that ``History.persist`` stored under ``key``, None without one."""

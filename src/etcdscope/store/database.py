@@ -29,6 +29,15 @@ CREATE TABLE IF NOT EXISTS summary_due (
   id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL, hour INTEGER NOT NULL,
   UNIQUE (cluster, hour));
 """
+_SERVICE_RECORD: Final = """
+CREATE TABLE IF NOT EXISTS disruption (
+  cluster INTEGER NOT NULL, began REAL NOT NULL, series TEXT NOT NULL, until REAL NOT NULL,
+  data BLOB NOT NULL, PRIMARY KEY (cluster, began, series));
+CREATE INDEX IF NOT EXISTS disruption_by_end ON disruption (until);
+CREATE TABLE IF NOT EXISTS observed (
+  cluster INTEGER NOT NULL, began REAL NOT NULL, until REAL NOT NULL,
+  PRIMARY KEY (cluster, began)) WITHOUT ROWID;
+"""
 # This only lists the hours, by the index. The agent summarizes them while it monitors.
 _ALL_HOURS_ARE_DUE: Final = """
 WITH RECURSIVE hours (cluster, hour, last) AS (
@@ -48,7 +57,7 @@ _MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
     3: (),  # and format 4: heartbeats, without which a healthy member would seem silent
     4: (_SUMMARIES, _ALL_HOURS_ARE_DUE),  # format 5 also has new values, such as vital signs
     5: (),  # format 6 has new values too: the counters that show which hashes a member has kept
-    6: (),  # and format 7: the unit and pod of each member, and what Kubernetes stores in etcd
+    6: (_SERVICE_RECORD,),  # which begins empty. Format 7 also has the unit and pod of a member
 }
 
 _SCHEMA: Final = """
@@ -198,7 +207,7 @@ def _prepare(connection: apsw.Connection, path: Path) -> None:
     if not tables:
         path.chmod(0o600)
         with transaction(connection):
-            connection.execute(_SCHEMA + _SUMMARIES)
+            connection.execute(_SCHEMA + _SUMMARIES + _SERVICE_RECORD)
             connection.pragma("application_id", _APPLICATION)
             connection.pragma("user_version", FORMAT)
     elif connection.pragma("user_version") != FORMAT:

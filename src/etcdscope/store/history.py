@@ -10,6 +10,7 @@ from pathlib import Path
 from threading import Lock as Mutex
 from typing import Any, Final
 
+from etcdscope.model.disruption import ServiceRecord, merge
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreHealth
 from etcdscope.store import ledger
@@ -56,6 +57,7 @@ class History:
         self._batches: dict[str, Batch] = {}
         self._values = 0
         self._memory: dict[tuple[str, str], Any] = {}
+        self._records: dict[str, ServiceRecord] = {}  # as they were last passed to the writer
         self._recalled: dict[str, Mapping[str, Any]] = {}  # of the previous run, by key
         self._evaluated_at = 0.0
         self._appended_at = self._loop.time()
@@ -132,6 +134,17 @@ class History:
             self._schedule.within(self._settings.steady_flush_seconds)
         else:
             self._schedule.within(self._settings.flush_seconds)
+
+    def keep_record(self, cluster: str, record: ServiceRecord) -> None:
+        """Write what is new in a cluster's service record, with the next batch of evaluations."""
+        written, self._records[cluster] = self._records.get(cluster, ServiceRecord()), record
+        if record is written:
+            return
+        known = set(written.disruptions)
+        changed = (one for one in record.disruptions if one not in known and one.is_notable)
+        with self._mutex:
+            batch = self._batch(cluster)
+            batch.record = ServiceRecord(record.spans, merge(batch.record.disruptions, changed))
 
     def persist(self, cluster: str, key: str, value: object, *, promptly: bool = True) -> None:
         """Save a value within a second, or else with the next batch."""

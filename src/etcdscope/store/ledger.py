@@ -66,7 +66,7 @@ def events(
         "SELECT data FROM effect WHERE cluster = ? AND at >= ? AND at < ? "
         "ORDER BY at DESC, id DESC LIMIT ?"
     )
-    return _read(connection, Event, query, cluster, begin, end, limit)[::-1]
+    return read_values(connection, Event, query, cluster, begin, end, limit)[::-1]
 
 
 def incidents(
@@ -76,13 +76,13 @@ def incidents(
         "SELECT data FROM incident WHERE cluster = ? AND opened_at < ? "
         "AND (closed_at IS NULL OR closed_at >= ?) ORDER BY opened_at DESC LIMIT ?"
     )
-    found = _read(connection, Incident, query, cluster, end, begin, limit)
+    found = read_values(connection, Incident, query, cluster, end, begin, limit)
     return [_as_shown(connection, cluster, one) for one in reversed(found)]
 
 
 def incident(connection: apsw.Connection, cluster: int, name: str) -> Incident | None:
     query = "SELECT data FROM incident WHERE id = ? AND cluster = ?"
-    found = _read(connection, Incident, query, name, cluster)
+    found = read_values(connection, Incident, query, name, cluster)
     return _as_shown(connection, cluster, found[0]) if found else None
 
 
@@ -100,15 +100,15 @@ def events_of(connection: apsw.Connection, cluster: int, one: Incident, limit: i
         "ORDER BY at, id LIMIT ?"
     )
     end = float("inf") if one.closed_at is None else one.closed_at + 1.0
-    return _read(connection, Event, query, cluster, one.opened_at - 1.0, end, one.id, limit)
+    return read_values(connection, Event, query, cluster, one.opened_at - 1.0, end, one.id, limit)
 
 
 def open_incidents(connection: apsw.Connection, cluster: int) -> list[Incident]:
     query = "SELECT data FROM incident WHERE cluster = ? AND closed_at IS NULL ORDER BY opened_at"
-    return _read(connection, Incident, query, cluster)
+    return read_values(connection, Incident, query, cluster)
 
 
-def _read(connection: apsw.Connection, kind: type[T], query: str, *values: object) -> list[T]:
+def read_values(connection: apsw.Connection, kind: type[T], query: str, *values: object) -> list[T]:
     """Decode the column ``data``. Unreadable rows are reported and stay in the file."""
     found = []
     skipped = Counter[str]()

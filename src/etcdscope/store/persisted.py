@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from etcdscope.model.disruption import Harm
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.timeseries.window import Window
 
@@ -78,4 +79,5 @@ def _lasting(persisted: PersistedState) -> object:
         (m.id, m.name, m.version, m.certificates, m.location) for m in persisted.members
     )
     setup = persisted.endpoints, persisted.platform, persisted.kubernetes
-    return persisted.cluster, members, persisted.changes, setup, persisted.closures
+    failures = [(d.key, d.ongoing) for d in persisted.record.disruptions if d.harm is Harm.FAILING]
+    return persisted.cluster, members, persisted.changes, setup, persisted.closures, failures

@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 
 import numpy as np
 
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
@@ -131,6 +132,10 @@ class RemoteArchive:
         if incident.closed_at is not None:
             events.append(Event(EventKind.CLOSED, incident.closed_at, cluster, incident))
         return events
+
+    async def record(self, cluster: str, begin: float, end: float) -> ServiceRecord:
+        """Disruptions are not sent to a Prometheus."""
+        return ServiceRecord()
 
     async def open_incidents(self, cluster: str) -> list[Incident]:
         now = self._now()

@@ -19,6 +19,7 @@ from etcdscope.model.commands.changes import (
     ChangeTotal,
     DeletionBurst,
 )
+from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.episode import FaultEpisode, SeenSpan
 from etcdscope.model.evaluation import Criteria, Depth, EvaluationScope, RecordedAcceptance
 from etcdscope.model.finding import (
@@ -73,6 +74,7 @@ from etcdscope.model.values.kubernetes import (
     Apis,
     BackupJob,
     BackupSnapshot,
+    ControllerLease,
     Ending,
     Health,
     Leases,
@@ -117,6 +119,11 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "deletion.DeletedScope": DeletedScope,
     "deletion.DeletedScopes": DeletedScopes,
     "deletion.KeyDeletion": KeyDeletion,
+    "disruption.Disruption": Disruption,
+    "disruption.Harm": Harm,
+    "disruption.Requests": Requests,
+    "disruption.ServiceRecord": ServiceRecord,
+    "disruption.Witness": Witness,
     "episode.Episode": FaultEpisode,
     "episode.SeenSpan": SeenSpan,
     "evaluation.Criteria": Criteria,
@@ -144,6 +151,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "incident.Verdict": Verdict,
     "kubernetes.Apis": Apis,
     "kubernetes.BackupJob": BackupJob,
+    "kubernetes.ControllerLease": ControllerLease,
     "kubernetes.Ending": Ending,
     "kubernetes.Health": Health,
     "kubernetes.Leases": Leases,

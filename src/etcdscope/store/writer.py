@@ -12,10 +12,11 @@ from typing import Final
 
 import apsw
 
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.runtime.threads import Breaks
-from etcdscope.store import flight, ledger, samples, summaries
+from etcdscope.store import disruptions, flight, ledger, samples, summaries
 from etcdscope.store.chunks import LENGTH
 from etcdscope.store.codec import FrameError, FrameTally, decode, frames
 from etcdscope.store.database import (
@@ -32,6 +33,7 @@ from etcdscope.store.settings import StoreSettings
 
 log = logging.getLogger(__name__)
 
+_DAY: Final = 86_400.0
 _TIDY: Final = 60.0  # seconds between two clean-ups
 # A cluster needs a step of clean-up a minute: one a second is enough for so many.
 _CLUSTERS_A_STEP: Final = 40
@@ -58,6 +60,7 @@ class Batch:
     evaluations: list[Evaluation] = field(default_factory=list)
     events: list[Event] = field(default_factory=list)
     memory: dict[str, bytes] = field(default_factory=dict)
+    record: ServiceRecord = field(default_factory=ServiceRecord)  # what has changed in it
 
 
 @dataclass(slots=True)
@@ -238,6 +241,8 @@ class StoreWriter:
                 log.error("cannot store an event: %s", error)  # noqa: TRY400 - no traceback needed
         for key, data in batch.memory.items():
             ledger.persist(connection, cluster, key, data)
+        if batch.record.spans:
+            disruptions.write(connection, cluster, batch.record)
 
     def _fail(self, error: StoreError) -> None:
         self._forget_rows()
@@ -270,6 +275,7 @@ class StoreWriter:
             into = joined.setdefault(parcel.cluster, _Parcel(parcel.cluster, Batch()))
             into.batch.events += parcel.batch.events
             into.batch.memory |= parcel.batch.memory
+            into.batch.record = ServiceRecord.joined((into.batch.record, parcel.batch.record))
         for parcel in joined.values():
             del parcel.batch.events[: -self._settings.pending_events]
         self._pending = deque([*joined.values(), *kept])
@@ -343,6 +349,8 @@ class StoreWriter:
         if trusted:
             more = self._forget_samples() or more
             ledger.forget(connection, now - settings.events_seconds)
+            oldest = now - settings.summaries_seconds
+            disruptions.forget(connection, oldest - oldest % _DAY)
         spare = max(_SPARE_PAGES, _SPARE_SHARE * connection.pragma("page_count"))
         if connection.pragma("freelist_count") > spare:
             connection.execute("PRAGMA incremental_vacuum(1024)").fetchall()

@@ -38,6 +38,12 @@ def total_lag(window: Window, since: float, until: float = inf) -> float:
     return sum(lag.value for lag in samples if lag.at <= until)
 
 
+def last_pause(window: Window, since: float, at_least: float) -> tuple[float, float] | None:
+    """Return the start and end of the agent's last long stall that ended after ``since``."""
+    samples = reversed(window.samples("", LOOP_LAG, over=window.now - since))
+    return next(((at - lag, at) for at, lag in samples if lag >= at_least and at > since), None)
+
+
 def punctual_seconds(window: Window, since: float) -> float:
     """Return for how many seconds after ``since`` the agent could have received a response."""
     return window.now - since - total_lag(window, since)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from math import inf
 
+from etcdscope.detect.facts.keyspace import keyspace_digest
 from etcdscope.detect.facts.member_pods import cluster_pods, cluster_sockets, last_seen_pods
 from etcdscope.model.knowledge.place import CLIENT_PORT, is_service_name
 from etcdscope.model.signal_kubernetes import KUBE_KEYS, KUBE_NODES, KUBERNETES
@@ -38,6 +39,15 @@ def serves_kubernetes(window: Window) -> bool:
     """Return whether Kubernetes is watched, and this counts as its main etcd."""
     is_watched = (SourceName.KUBERNETES, KUBERNETES) in window.targets
     return is_watched and kubernetes_use(window) in ("", KubernetesUse.ALL)
+
+
+def holds_kubernetes(window: Window) -> bool:
+    """Return whether this is the main etcd of a Kubernetes, even of one that is not watched."""
+    if not may_serve_kubernetes(window):
+        return False
+    if digest := keyspace_digest(window):
+        return digest.kubernetes
+    return serves_kubernetes(window)
 
 
 @cached_per_window

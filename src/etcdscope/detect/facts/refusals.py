@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from etcdscope.detect.facts.authentication import authentication_is_on
-from etcdscope.detect.facts.liveness import responds
+from etcdscope.detect.facts.scrapes import scraped_members
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.knowledge import thresholds
 from etcdscope.model.knowledge.grpc_codes import (
@@ -23,24 +23,17 @@ from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
     GRPC_ERRORS,
-    GRPC_HANDLED,
     GRPC_STARTED,
     STATUS_ERRORS,
 )
-from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS, Measurements, Unknown
 from etcdscope.model.timeseries.window import Window
 
 REFUSAL_GAP_ENTRIES = thresholds.APPLY_REFUSAL_ENTRIES
-# The agent's own calls can fail too, and always do on a learner. It calls these methods at no more
-# than this rate.
-AGENT_CALLS_PER_SECOND = 2.5
-# Between two scrapes: `check` polls faster than an agent.
-PROBE_BURST_PER_SECOND = 10.0
-AGENT_METHODS = frozenset({"Range", "Status", "MemberList", "Authenticate", "HashKV"})
-# Above this share of all reads and writes, failing requests are critical, whatever their code.
-MOST_REQUESTS, MIN_FAILURES_PER_SECOND = 0.5, 1.0
-_KV_SERVICE = "etcdserverpb.KV/"
+# Other monitors call these methods too, and their calls always fail on a learner. One of them calls
+# at no more than this rate.
+MONITOR_CALLS_PER_SECOND = 2.5
+MONITOR_METHODS = frozenset({"Range", "Status", "MemberList", "Authenticate", "HashKV"})
 # A client with a short timeout causes the first; etcd 3.4 returns the second for cancelled calls.
 _CLIENT_TIMEOUT_CODES = frozenset({"DEADLINE_EXCEEDED", "UNKNOWN"})
 # What the clients lack if authentication rejects them, and etcd's error, by code.
@@ -62,21 +55,14 @@ class FailingCalls(Struct, frozen=True):
     share: float
 
 
-def scraped_members(window: Window) -> list[str]:
-    """Return the members with metrics. Without a member list, those that the scrapes name."""
-    scrapes = (t for t in window.targets.values() if t.source is SourceName.METRICS)
-    members = [m.id for m in window.members] or sorted({t.member or t.endpoint for t in scrapes})
-    return [member for member in members if window.fresh(member, GRPC_HANDLED)]
-
-
-def failing_calls(window: Window, member: str, *, latest: bool = False) -> Iterator[FailingCalls]:
-    """Yield the clients' calls that keep failing, or that failed between the last two scrapes."""
+def failing_calls(window: Window, member: str) -> Iterator[FailingCalls]:
+    """Yield the calls that keep failing at a rate that no other monitor accounts for."""
     counters = Measurements(window, member)
     for key, code in _error_keys(window, member):
         service, method, _ = key.split("/")
-        rate = (counters.latest_rate if latest else counters.sustained_rate)(GRPC_ERRORS, key)
+        rate = counters.sustained_rate(GRPC_ERRORS, key)
         rate = rate or counters.batched_rate(GRPC_ERRORS, key)
-        if rate and rate >= (AGENT_CALLS_PER_SECOND if method in AGENT_METHODS else 0.0):
+        if rate and rate >= (MONITOR_CALLS_PER_SECOND if method in MONITOR_METHODS else 0.0):
             calls = counters.mean_rate(GRPC_STARTED, f"{service}/{method}") or rate
             yield FailingCalls(member, key, method, code, rate, min(rate / calls, 1.0))
 
@@ -86,53 +72,6 @@ def _error_keys(window: Window, member: str) -> Iterator[tuple[str, Code]]:
         code = BY_METRIC_NAME.get(key.rpartition("/")[2])
         if code and code.at_fault != "usual" and key.count("/") == 2:
             yield key, code
-
-
-def failed_share(
-    window: Window, failures: Sequence[FailingCalls], *, latest: bool = False
-) -> float:
-    """Return the share of all reads and writes of keys that these failures make up."""
-    failed = sum(calls.rate for calls in failures if calls.key.startswith(_KV_SERVICE))
-    if failed < MIN_FAILURES_PER_SECOND:
-        return 0.0
-    total = 0.0
-    for member in scraped_members(window):
-        counters = Measurements(window, member)
-        rate_of = counters.latest_rate if latest else counters.mean_rate
-        keys = (key for key in window.keys(member, GRPC_STARTED) if key.startswith(_KV_SERVICE))
-        total += sum(rate for key in keys if (rate := rate_of(GRPC_STARTED, key)))
-    return failed / max(total, failed)
-
-
-def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
-    """Return whether most requests failed between the last two scrapes.
-
-    ``unless_known``: also if requests have ever failed, and there is only one scrape so far.
-    """
-    members = [member for member in scraped_members(window) if window.keys(member, GRPC_ERRORS)]
-    if unless_known and any(
-        key.startswith(_KV_SERVICE)
-        for member in members
-        if len(Measurements(window, member).scrape_times) == 1 and responds(window, member)
-        for key, _ in _error_keys(window, member)
-    ):
-        return True
-    failures = [calls for member in members for calls in failing_calls(window, member, latest=True)]
-    if all(_may_be_probes(window, one) for one in failures if one.key.startswith(_KV_SERVICE)):
-        return False
-    return failed_share(window, failures, latest=True) > MOST_REQUESTS
-
-
-def _may_be_probes(window: Window, calls: FailingCalls) -> bool:
-    """On an idle cluster, the reads of a second etcdscope without a role are most requests.
-
-    The probes of one second can all fall between two scrapes that are closer than that.
-    """
-    if (calls.method, calls.code.name) != ("Range", "PERMISSION_DENIED"):
-        return False
-    steps = Measurements(window, calls.member).steps(GRPC_ERRORS, calls.key)
-    seconds = min(steps[-1].seconds, 1.0) if steps else 1.0
-    return calls.rate * seconds < PROBE_BURST_PER_SECOND
 
 
 def severity_of_calls(window: Window, limits: Limits, failing: FailingCalls) -> Severity | None:
@@ -170,11 +109,11 @@ def rejected_poll_evidence(window: Window, limits: Limits) -> Iterator[Evidence]
         )
 
 
-def rejected_by_authentication(window: Window, worst: FailingCalls) -> str | None:
+def rejected_by_authentication(window: Window, code: Code) -> str | None:
     """Return why authentication rejects the clients, given that most of their requests fail."""
-    reason = _MISSING_CREDENTIALS.get(worst.code.name)
+    reason = _MISSING_CREDENTIALS.get(code.name)
     # InvalidArgument has other reasons too, but those hardly affect most requests.
-    ambiguous = worst.code.name == "INVALID_ARGUMENT"
+    ambiguous = code.name == "INVALID_ARGUMENT"
     if reason is None or (ambiguous and not authentication_is_on(window, scraped_members(window))):
         return None
     return f"authentication is enabled, and {reason}"
@@ -187,11 +126,11 @@ def failing_calls_summary(window: Window, failures: Sequence[FailingCalls]) -> s
     also = f" (also {window.labels(others)})" if others else ""
     return (
         f"{worst.share:.0%} of {worst.method} calls through {window.label(worst.member)} fail with"
-        f" {worst.code.metric}: {_likely_error(window, worst.code, worst.method)}{also}"
+        f" {worst.code.metric}: {likely_error(window, worst.code, worst.method)}{also}"
     )
 
 
-def _likely_error(window: Window, code: Code, method: str) -> str:
+def likely_error(window: Window, code: Code, method: str) -> str:
     """Return the likely error message behind the code."""
     if code.name == "RESOURCE_EXHAUSTED":
         return _explain_resource_exhausted(window)

@@ -7,6 +7,7 @@ from etcdscope.model.signal import (
     ACTIVE_PEERS,
     COMMITTED_INDEX,
     DISCONNECTED_PEERS,
+    GRPC_HANDLED,
     HAS_LEADER,
     IS_LEADER,
     PEER_RECEIVED_BYTES,
@@ -293,6 +294,13 @@ def last_scrape(window: Window) -> float:
 
 
 @cached_per_window
+def scraped_members(window: Window) -> list[str]:
+    """Return the members with metrics. Without a member list, those that the scrapes name."""
+    scrapes = (t for t in window.targets.values() if t.source is SourceName.METRICS)
+    members = [m.id for m in window.members] or sorted({t.member or t.endpoint for t in scrapes})
+    return [member for member in members if window.fresh(member, GRPC_HANDLED)]
+
+
 def unscraped_members(window: Window) -> tuple[str, ...]:
     """Return the members of which Prometheus returns no recent scrape, not even a failed one."""
     since = window.now - STALE_AFTER_SCRAPES * window.interval

@@ -38,7 +38,9 @@ class StorageWrites(Struct, frozen=True):
 def storage_writes(window: Window) -> tuple[StorageWrites, ...]:
     """Return the recent writes of all API servers, newest first."""
     intervals = (
-        writes for endpoint in apiservers(window) for writes in _between_scrapes(window, endpoint)
+        writes
+        for endpoint in apiservers(window)
+        for writes in writes_between_scrapes(window, endpoint)
     )
     return tuple(sorted(intervals, key=lambda writes: -writes.end))
 
@@ -55,7 +57,9 @@ def last_write(window: Window) -> float:
 
 def any_apiserver_writes(window: Window) -> bool:
     """Return whether the last scrape of any API server counted mostly successful writes."""
-    newest = (writes for e in apiservers(window) for writes in [*_between_scrapes(window, e)][-1:])
+    newest = (
+        writes for e in apiservers(window) for writes in [*writes_between_scrapes(window, e)][-1:]
+    )
     return any(
         writes.succeeded > writes.failed and writes.end > window.now - WRITE_MAX_AGE_SECONDS
         for writes in newest
@@ -76,7 +80,7 @@ def writes_since_success(window: Window) -> StorageWrites | None:
     )
 
 
-def _between_scrapes(window: Window, endpoint: str) -> Iterator[StorageWrites]:
+def writes_between_scrapes(window: Window, endpoint: str) -> Iterator[StorageWrites]:
     """Compare scrapes of the same process only: a load balancer may alternate between several."""
     previous: dict[float, tuple[float, float, float]] = {}
     for at, process in window.samples(endpoint, APISERVER_START, over=2 * WRITE_MAX_AGE_SECONDS):

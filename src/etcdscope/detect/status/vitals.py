@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from etcdscope.detect.facts.agent_lag import may_poll_less
+from etcdscope.detect.facts.answers import MIN_FAILURES, failures, named_failures, requests_may_fail
 from etcdscope.detect.facts.apiservers import (
     apiserver_never_responded,
     health,
@@ -14,7 +15,6 @@ from etcdscope.detect.facts.health import last_read_succeeded, missing_evidence
 from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
-from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED, METRICS_REMEDY
 from etcdscope.detect.facts.storage_writes import (
     WRITE_MAX_AGE_SECONDS,
@@ -26,6 +26,7 @@ from etcdscope.detect.status.cluster import failing_voters, no_member_serves
 from etcdscope.detect.status.members import statuses
 from etcdscope.detect.status.voters import seconds_without_leader, voters
 from etcdscope.model.cluster import Alarm
+from etcdscope.model.disruption import KUBERNETES_API, MOST, Witness
 from etcdscope.model.knowledge.thresholds import QUOTA_NEAR_SHARE
 from etcdscope.model.reading import Value
 from etcdscope.model.signal import (
@@ -178,8 +179,13 @@ def _alarms(window: Window) -> VitalSign:
 
 
 def _requests(window: Window) -> VitalSign:
+    if failing := [f for f in failures(window) if f.share > MOST and f.failed >= MIN_FAILURES]:
+        return VitalSign("writes", "bad", f"most {named_failures(window, failing)} fail")
+    ongoing = window.persisted.record.ongoing
+    if hung := [one.affected.name for one in ongoing if one.witness is Witness.PENDING]:
+        return VitalSign("writes", "bad", f"writes through {window.labels(hung)} hang")
     if requests_may_fail(window):
-        return VitalSign("writes", "bad", "most requests fail")
+        return VitalSign("writes", "unknown", "the last requests failed, but too few to judge")
     members = _responding(window)
     counted = any(
         _recent(window, member, GRPC_HANDLED, code) is not None
@@ -258,6 +264,8 @@ def _apiservers(window: Window) -> VitalSign:
     count = f"{sum(map(bool, states.values()))} of {len(states)} API servers ready"
     if False in states.values():
         return VitalSign("apiservers", "bad", count)
+    if _kubernetes_saves_nothing(window):
+        return VitalSign("apiservers", "bad", "no API server completes writes")
     if not states or None in states.values():
         names = join_with_and(sorted(name for name, ready in states.items() if ready is None))
         reason = f"/readyz of {names} cannot be read" if names else "Kubernetes cannot be read"
@@ -269,7 +277,13 @@ def _apiservers(window: Window) -> VitalSign:
 
 def no_apiserver_serves(window: Window) -> bool:
     states = [_is_ready(window, endpoint) for endpoint in apiservers(window)]
-    return False in states and True not in states
+    return (False in states and True not in states) or _kubernetes_saves_nothing(window)
+
+
+def _kubernetes_saves_nothing(window: Window) -> bool:
+    """Return whether the record says so. /readyz shows it later, and only tries a read."""
+    ongoing = window.persisted.record.ongoing
+    return any(one.is_outage and one.affected == KUBERNETES_API for one in ongoing)
 
 
 def _is_ready(window: Window, endpoint: str) -> bool | None:

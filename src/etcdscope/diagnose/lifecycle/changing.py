@@ -20,7 +20,6 @@ from etcdscope.diagnose.lifecycle.flapping import (
     wait_seconds,
 )
 from etcdscope.diagnose.lifecycle.notifying import Update
-from etcdscope.diagnose.lifecycle.outage import start_of_outage, with_end_of_downtime
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import (
     RECONNECT_SECONDS,
@@ -35,7 +34,6 @@ from etcdscope.diagnose.lifecycle.wording import (
     as_worsened,
     with_extent,
     with_failing_requests,
-    with_graver_title,
 )
 from etcdscope.diagnose.tracks import Group, Key, current_key, explains, is_due
 from etcdscope.model.decision import Action, Decision
@@ -162,7 +160,6 @@ def with_cause(case: Case) -> tuple[OpenIncident, Decision]:
         severe_at=severe_at,
         reported_causes=reported,
         earlier_writers=case.open.named_writers,
-        worst=with_graver_title(case.open.worst, incident),
     )
     return _recovering_if_over(tracked, case), decision
 
@@ -186,11 +183,8 @@ def _updated_incident(case: Case, severity: Severity) -> Incident:
         confidence=finding.confidence,
         severity=severity,
         episodes=_episodes(case),
-        outage_began_at=start_of_outage(case.incident, cause, inputs.now),
         failed_together=inputs.failed_with(cause),
     )
-    tracks = inputs.tracks_of(case.open.keys | case.group.keys)
-    incident = with_end_of_downtime(incident, tracks, inputs.now)
     incident = describe_incident(incident, case.group, inputs.catalog, inputs.context)
     incident = with_extent(incident, cause.last)
     return with_failing_requests(incident, case.group, inputs.now, inputs.catalog)

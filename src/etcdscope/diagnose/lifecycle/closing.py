@@ -5,6 +5,7 @@ defines the phases.
 """
 
 from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS
+from etcdscope.diagnose.impact import awaited_controllers
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS, may_return
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import RuleInputs
@@ -43,7 +44,9 @@ def _waiting(tracked: OpenIncident) -> OpenIncident:
 
 
 def _remaining_effect(tracked: OpenIncident, inputs: RuleInputs) -> str | None:
-    """Return what has not recovered yet on the members that the cause affected."""
+    """Return what has not recovered yet among the controllers, and the affected members."""
+    if awaited := awaited_controllers(tracked.incident):
+        return awaited
     cause, subject = tracked.cause
     if cause not in DISTURBING | SYMPTOMS or not inputs.tracks_of(tracked.keys):
         return None

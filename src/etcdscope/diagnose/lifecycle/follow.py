@@ -14,11 +14,11 @@ from typing import Final
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.consensus.leadership import leader_flapping
-from etcdscope.diagnose.description import Context
+from etcdscope.diagnose.description import Context, measured
 from etcdscope.diagnose.lifecycle import changing, closing, joining, notifying, opening, wording
 from etcdscope.diagnose.lifecycle.episodes import updated_episode
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS, recent
-from etcdscope.diagnose.lifecycle.outage import present_outage, updated_outage, with_end_of_downtime
+from etcdscope.diagnose.lifecycle.outage import present_outage, updated_outage
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import Case, RuleInputs, decide
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
@@ -148,7 +148,7 @@ class _Incidents:
                 remaining_outage=present_outage(
                     inputs.tracks_of(before.keys | self._joined[incident_id]), inputs.now
                 ),
-                incident=with_end_of_downtime(incident, tracks, inputs.now),
+                incident=measured(incident, inputs.context),
                 outage=updated_outage(before.outage, tracks, inputs.now),
             )
             tracked = closing.advance_phase(
@@ -263,7 +263,7 @@ class _Incidents:
         del self._open[tracked.incident.id]
         self._record(decision, tracked.cause)
         closed = replace(tracked.incident, closed_at=self._inputs.now, note=note)
-        self._emit(EventKind.CLOSED, wording.with_worst_summary(closed, tracked.worst))
+        self._emit(EventKind.CLOSED, wording.as_closed(closed, tracked.worst))
 
     def _completed(self, event: Event) -> Event:
         """Add what is known only at the end of the evaluation."""

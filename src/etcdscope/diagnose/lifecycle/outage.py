@@ -8,8 +8,6 @@ from msgspec import Struct
 from etcdscope.diagnose.causes import OUTAGE, STOPS_WRITES
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident
-from etcdscope.model.records import replace
 
 # After an outage nodes boot, and API servers start and list everything, all at once.
 SURGE_SECONDS: Final = 90.0
@@ -47,19 +45,3 @@ def updated_outage(before: Outage | None, tracks: Iterable[Track], now: float) -
     if any(shows_outage(track, now) for track in tracks):
         return before if before and before.in_surge_period(now) else Outage()
     return Outage(ended_at=now) if before and before.ended_at is None else before
-
-
-def with_end_of_downtime(incident: Incident, tracks: Iterable[Track], now: float) -> Incident:
-    """Record when writes worked again, which is earlier than the incident closes."""
-    seen = [track.last for track in tracks if track.finding.detector in STOPS_WRITES]
-    if not seen:
-        return incident
-    last = max(*seen, incident.outage_ended_at or 0.0)
-    return replace(incident, outage_ended_at=None if last == now else last)
-
-
-def start_of_outage(incident: Incident, cause: Track, now: float) -> float | None:
-    """Return when a warning last turned into an outage, given the cause that it has now."""
-    if incident.severity is Severity.WARNING and shows_outage(cause, now):
-        return cause.since if cause.since > incident.opened_at else now
-    return incident.outage_began_at

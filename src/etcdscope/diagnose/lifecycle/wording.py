@@ -7,17 +7,19 @@ from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.detect.families.workload.clients import errors_rising
-from etcdscope.detect.status.wording import MOST_REQUESTS_FAIL, NO_MEMBER_SERVES
+from etcdscope.detect.status.wording import NO_MEMBER_SERVES
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
 from etcdscope.diagnose.titles.effects import Effect
-from etcdscope.diagnose.titles.wording import effect_clause, graver
+from etcdscope.diagnose.titles.wording import effect_clause, in_retrospect
 from etcdscope.diagnose.tracks import Group, Track, is_due
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
-from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.public.retrospect import lasted, with_final_impact
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed, join_with_and
+from etcdscope.model.text.impact import impact_text, past_effect
+from etcdscope.model.title import Gravity
 
 RECOVERING: Final = "Recovering: "
 # The impact of the cause, such as that writes fail, no longer applies.
@@ -30,18 +32,26 @@ def as_recovering(
     incident: Incident, remaining_effect: str, effect: Effect = Effect.NOT_NORMAL
 ) -> Incident:
     incident, summary = _after_cause(incident, effect), f"{RECOVERING}{remaining_effect}"
-    return replace(incident, summary=summary, impact=RECOVERING_IMPACT, recovering=True)
+    impact = f"{impact_text(incident.disruptions)} {RECOVERING_IMPACT}".lstrip()
+    return replace(incident, summary=summary, impact=impact, recovering=True)
 
 
 def as_continuing(incident: Incident, state: str) -> Incident:
-    """The signs of the cause have ended, but clients are still not served."""
-    incident = _after_cause(incident, Effect.STILL_UNSERVED)
+    """The signs of the cause have ended, but a finding still says that clients are not served."""
+    incident = _after_cause(incident, Effect.NOT_NORMAL)
     return replace(incident, summary=f"{state}. Before: {incident.cause_summary}", recovering=False)
 
 
 def _after_cause(incident: Incident, effect: Effect) -> Incident:
-    title = incident.title_parts
-    return replace(incident, title_parts=title and title.after_cause(effect_clause(effect)))
+    """A title that says that clients are not served now keeps that effect."""
+    if (title := incident.title_parts) is None:
+        return incident
+    if title.effect and title.gravity >= Gravity.HANGING:
+        kept = replace(title.after_cause(title.effect), gravity=title.gravity)
+        return replace(incident, title_parts=kept)
+    own = (d for d in incident.disruptions if incident.outage_began_at or not d.is_outage)
+    clause = past_effect([*own]) or effect_clause(effect)
+    return replace(incident, title_parts=title.after_cause(clause))
 
 
 def as_flapping(incident: Incident) -> Incident:
@@ -68,7 +78,12 @@ def with_extent(incident: Incident, last_seen: float) -> Incident:
     return replace(incident, summary=summary)
 
 
-def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
+def as_closed(incident: Incident, worst: Incident | None) -> Incident:
+    """Return the incident at its worst, with all that clients got in the past tense."""
+    return with_final_impact(in_retrospect(_with_worst_summary(incident, worst)))
+
+
+def _with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     """Restore the title, summary and evidence of the most severe notification.
 
     The latest ones are less useful, because they usually describe a partly repaired fault.
@@ -79,13 +94,6 @@ def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     return replace(
         incident, summary=worst.summary, evidence=worst.evidence, title_parts=worst.title_parts
     )
-
-
-def with_graver_title(worst: Incident | None, present: Incident) -> Incident | None:
-    """What clients get can worsen without an event, and the closed incident is to say so."""
-    if worst is None or (worst.cause, worst.severity) != (present.cause, present.severity):
-        return worst
-    return replace(worst, title_parts=graver(worst.title_parts, present.title_parts))
 
 
 def with_failing_requests(
@@ -100,7 +108,7 @@ def with_failing_requests(
     if NOT_SERVED in critical:
         effect, _, _ = critical[NOT_SERVED].summary.partition(";")
     elif errors_rising.id in critical:
-        effect = MOST_REQUESTS_FAIL
+        effect, _, _ = critical[errors_rising.id].summary.partition(" (")
     elif lasting and incident.severity > group.root.finding.severity and group.root.last == now:
         effect = NO_MEMBER_SERVES if "leader-missing" in lasting else critical[min(lasting)].summary
     else:

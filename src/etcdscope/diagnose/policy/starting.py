@@ -14,6 +14,7 @@ from etcdscope.model.incident import Incident
 
 # After a critical moment, an incident has its milder cause back within this time.
 REDIAGNOSIS_SECONDS: Final = 10.0
+SUCCESSOR_SECONDS: Final = 30.0
 
 
 class OpenFault(Struct, frozen=True):
@@ -41,6 +42,17 @@ def alarm_or_data(fault: OpenFault) -> Decision | None:
     if is_urgent(fault.incident):
         return Decision(Action.SEND, "etcd has raised an alarm, or data is lost or wrong")
     return None
+
+
+def ended_a_controller(fault: OpenFault) -> Decision | None:
+    disruptions = fault.incident.disruptions
+    lost_at = max((one.until for one in disruptions if one.ended_a_controller), default=None)
+    if lost_at is None:
+        return None
+    # One message is to name both controllers, and their successors start at about the same time.
+    if any(d.awaits_a_controller and d.until - lost_at < SUCCESSOR_SECONDS for d in disruptions):
+        return None
+    return Decision(Action.SEND, "it has ended the scheduler or the controller manager")
 
 
 def duration_unknown(fault: OpenFault) -> Decision | None:
@@ -91,6 +103,7 @@ def too_short_so_far(_: OpenFault) -> Decision:
 # The first rule that applies decides.
 RULES: Final = (
     alarm_or_data,
+    ended_a_controller,
     duration_unknown,
     ended_early,
     just_improved,

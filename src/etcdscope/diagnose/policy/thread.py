@@ -14,10 +14,13 @@ from etcdscope.diagnose.load import FILLS_QUOTA, loudest_writers
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.diagnose.policy.recurrence import Recurrence
 from etcdscope.diagnose.policy.repair import FORCED
+from etcdscope.model.disruption import merge
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident, Verdict
+from etcdscope.model.public.retrospect import lasted, with_final_impact
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, elapsed
+from etcdscope.model.text.impact import lost_leadership
 from etcdscope.model.thread_state import ThreadState
 
 # When an incident of an outage closes, that of a member that is still missing opens this soon.
@@ -94,9 +97,14 @@ def next_message(
         steps=(*known, *map(next_step, (due, *others)))[-MAX_REMEMBERED:],
         texts=(*state.texts, text)[-MAX_REMEMBERED:],
         brief=brief,
+        past=thread is None and not due.fault_is_present and bool(lost_leadership(due.disruptions)),
     )
     if thread:  # receivers know a thread by the id of its first incident
-        due = replace(due, id=thread.told.id, since=min(due.since, thread.told.since))
+        since = min(due.since, thread.told.since)
+        earlier = (one for one in thread.told.disruptions if not one.ongoing)
+        due = replace(
+            due, id=thread.told.id, since=since, disruptions=merge(earlier, due.disruptions)
+        )
     return replace(due, summary=summary), state
 
 
@@ -125,6 +133,8 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
     """Return the end of what was reported. The incident may have had other causes since."""
     told, latest = thread.told, thread.latest
     ended_at = thread.state.quiet_since or now
+    told = with_final_impact(told, replace(latest, closed_at=ended_at))
+    told = replace(told, episode=latest.episode)
     if latest.accepted:
         end = accepted_end(told, latest)
         return replace(end, id=told.id, since=told.since, closed_at=ended_at)
@@ -133,7 +143,7 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
     elif merged or not has_recovered(latest):
         note = latest.note
     else:
-        note = f"Over after {elapsed(ended_at - told.since)}."
+        note = f"Over after {elapsed(lasted(told, ended_at))}."
     if latest.cause == FORCED != told.cause:  # it was part of the repair, but may have cost writes
         note += f" {latest.cause_summary or latest.summary}."
     return replace(
@@ -142,8 +152,6 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
         closed_at=ended_at,
         note=note,
         merged_into=latest.merged_into if merged else "",
-        outage_began_at=latest.outage_began_at,
-        outage_ended_at=latest.outage_ended_at,
         ended_by=latest.ended_by,
     )
 

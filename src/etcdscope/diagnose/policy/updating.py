@@ -54,6 +54,14 @@ def more_severe(update: ThreadUpdate) -> Decision | None:
     return None
 
 
+def reported_as_over(update: ThreadUpdate) -> Decision | None:
+    if not update.thread.state.past:
+        return None
+    if update.due.fault_is_present:
+        return Decision(Action.SEND, "it was reported as over, and has returned")
+    return Decision(Action.WITHHOLD, "it was reported as over, and still is")
+
+
 def repair_under_way(update: ThreadUpdate) -> Decision | None:
     if update.by_repair and update.seen_at - update.changed_at < seconds_to_wait(update.due):
         return Decision(Action.WAIT, "the repair brings it, and has not stalled yet")
@@ -129,6 +137,7 @@ def new_next_step(_: ThreadUpdate) -> Decision:
 # The first rule that applies decides.
 RULES: Final = (
     more_severe,
+    reported_as_over,
     repair_under_way,
     new_alarm_or_data,
     another_episode,

@@ -1,8 +1,8 @@
-"""For each cause, its usual effect and the clause that names it in a title.
+"""For each cause, its usual risk and the clause that names it in a title.
 
 They stand in one table so that they can be read together, and sound alike. A key such as
-``data-diverged/cluster`` applies to one kind of subject, or to one severity. A clause must be true
-for every finding with its key, and leaves the numbers to the summary.
+``data-diverged/cluster`` applies to one kind of subject, one severity or one variant of a finding.
+A clause must be true for every finding with its key, and leaves the numbers to the summary.
 
 A clause is written in the present tense, with the verbs that ``wording.py`` can put into the past.
 It may contain:
@@ -156,7 +156,16 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "crd-deleted": (Effect.LOST_DATA, "a custom resource definition was deleted, with its objects"),
     # Clients
     "errors-rising": (Effect.SOME_FAILING, "etcd is answering with errors"),
-    "errors-rising/critical": (Effect.FAILING, "etcd is answering most calls with errors"),
+    "errors-rising/critical": (Effect.FAILING, "etcd is answering them with errors"),
+    "errors-rising/old tokens": (
+        Effect.FAILING,
+        "clients are using tokens that etcd has forgotten",
+    ),
+    "errors-rising/lost leases": (Effect.FAILING, "clients are using leases that have expired"),
+    "errors-rising/old revisions": (
+        Effect.FAILING,
+        "clients are asking for revisions that etcd does not have",
+    ),
     "request-too-large": (Effect.SOME_FAILING, "a client is sending more than etcd accepts"),
     "watchers-slow": (Effect.LATE_UPDATES, "watchers on {subject} are lagging"),
     "watchers-leaking": (Effect.OVERLOAD, "the number of watchers on {subject} is growing"),

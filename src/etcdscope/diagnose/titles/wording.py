@@ -4,13 +4,23 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from etcdscope.diagnose.risks import Redundancy
 from etcdscope.diagnose.titles.causes import TITLES
-from etcdscope.diagnose.titles.effects import ClusterService, Effect, present_effect
-from etcdscope.model.finding import Severity
+from etcdscope.diagnose.titles.effects import (
+    OF_A_MEMBER,
+    OF_SERVICE,
+    Effect,
+    lost_redundancy,
+    present_risk,
+)
+from etcdscope.model.disruption import Disruption, Harm
+from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and, member_name
+from etcdscope.model.text.impact import ALIKE_SECONDS, effect_on_all, effect_on_some, past_effect
 from etcdscope.model.text.printable import one_line
-from etcdscope.model.title import Clause, Title, capitalized
+from etcdscope.model.title import Clause, Gravity, MeasuredEffect, Title, capitalized
 
 MAX_NAME_CHARACTERS: Final = 40
 MAX_NAMES: Final = 3
@@ -21,38 +31,100 @@ _PAST: Final = {
 _PLURAL: Final = {"is": "are", "has": "have", "does": "do", "was": "were"}
 _WORD: Final = re.compile(r"\w+")
 _HOST_NAME: Final = re.compile(r"([A-Za-z][\w-]*)(?:\.[\w-]+){2,}")
+_FURTHER_FAULT: Final = ", and there is a further fault"
 _KINDS: Final = {"apiserver": "API server", "endpoint": "the endpoint"}
 
 
-def title_of(incident: Incident, service: ClusterService) -> Title | None:
-    """Return the title of an incident whose cause is present; None for an unknown cause."""
-    cause, subject = incident.cause, incident.subject
-    keys = (f"{cause}/{subject.kind}", f"{cause}/{incident.severity}", cause)
-    entry = next((TITLES[key] for key in keys if key in TITLES), None)
-    if entry is None:
+def title_of(incident: Incident, cluster: Redundancy, variant: str = "") -> Title | None:
+    """Return the cause of an incident with its risk; None for an unknown cause."""
+    if (entry := _entry(incident, variant)) is None:
         return None
     usual, template = entry
     if incident.failed_together:
         template = _in_plural(template)
-    template = template.replace("{missing}", _missing(service))
-    clause = _clause(template, _blanks(incident, service))
+    template = template.replace("{missing}", _missing(cluster))
+    clause = _clause(template, _blanks(incident, cluster))
     if incident.severity is Severity.INFO:
         return Title(Clause(capitalized(clause.present), capitalized(clause.past)))
-    effect = present_effect(usual, subject, incident.severity, service)
-    return Title(clause, effect_clause(effect, kubernetes=service.kubernetes))
+    risk = present_risk(usual, incident.subject, incident.severity, cluster)
+    return Title(clause, effect_clause(risk, kubernetes=cluster.kubernetes))
+
+
+def is_about_service(incident: Incident) -> bool:
+    return (entry := _entry(incident)) is not None and entry[0] in OF_SERVICE
+
+
+def with_present_effect(
+    incident: Incident, cluster: Redundancy, *, has_other_cause: bool = False
+) -> Incident:
+    """Begin the title with what clients get now, where the record holds that, and else a risk.
+
+    ``has_other_cause``: another incident reports why the service as a whole fails.
+    """
+    title, entry = incident.title_parts, _entry(incident)
+    if title is None or title.effect is None or entry is None or entry[0] not in OF_SERVICE:
+        return incident
+    if measured := _measured(incident, entry[0], cluster):
+        clause, gravity = measured
+        if has_other_cause and gravity >= Gravity.FAILING:
+            further = _clause(_FURTHER_FAULT, {})
+            clause = Clause(clause.present + further.present, clause.past + further.past)
+            gravity = Gravity.PARTIAL
+        return replace(incident, title_parts=Title(title.cause, clause, int(gravity)))
+    risk = present_risk(entry[0], incident.subject, incident.severity, cluster)
+    worded = effect_clause(risk, kubernetes=cluster.kubernetes)
+    if incident.severity is Severity.CRITICAL and risk not in OF_A_MEMBER:
+        worded = past_effect(incident.disruptions) or worded
+    return replace(incident, title_parts=Title(title.cause, worded))
+
+
+def in_retrospect(incident: Incident) -> Incident:
+    """Begin the title of an incident that is over with the gravest that it did to clients."""
+    title, entry = incident.title_parts, _entry(incident)
+    if title is None or entry is None or entry[0] not in OF_SERVICE:
+        return incident
+    own = (d for d in incident.disruptions if incident.outage_began_at or not d.is_outage)
+    measured = effect_on_all(
+        [one for one in own if one.harm is not Harm.STALLED and _has_lasted(one)]
+    )
+    if measured is None or (measured.gravity is Gravity.SLOW and entry[0] in OF_A_MEMBER):
+        return incident
+    gravest = Title(title.cause, measured.clause, int(measured.gravity))
+    return replace(incident, title_parts=title.at_least(gravest))
+
+
+def _has_lasted(disruption: Disruption) -> bool:
+    return disruption.harm is not Harm.SLOW or disruption.seconds >= ALIKE_SECONDS
+
+
+def _measured(incident: Incident, usual: Effect, cluster: Redundancy) -> MeasuredEffect | None:
+    ongoing, subject = [one for one in incident.disruptions if one.ongoing], incident.subject
+    whole = effect_on_all(ongoing)
+    is_critical = incident.severity is Severity.CRITICAL
+    if whole and whole.gravity >= (Gravity.HANGING if is_critical else Gravity.FAILING):
+        return whole
+    if lost_redundancy(usual, subject, cluster) or usual is Effect.LAST_MEMBER:
+        return None
+    own = [
+        one
+        for one in ongoing
+        if one.affected == subject
+        or (one.affected.kind == "member" and subject.touches(one.affected.name))
+        or (subject == CLUSTER and one.harm is not Harm.FAILING)
+    ]
+    if whole and (own or usual not in OF_A_MEMBER):
+        return whole
+    return effect_on_some(own, "Kubernetes" if cluster.kubernetes else "etcd")
+
+
+def _entry(incident: Incident, variant: str = "") -> tuple[Effect, str] | None:
+    cause = incident.cause
+    keys = (f"{cause}/{one}" for one in (variant, incident.subject.kind, incident.severity))
+    return next((TITLES[key] for key in (*keys, cause) if key in TITLES), None)
 
 
 def effect_clause(effect: Effect, *, kubernetes: bool = False) -> Clause:
     return _clause(effect.value, {"service": "Kubernetes" if kubernetes else "etcd"})
-
-
-def graver(first: Title | None, second: Title | None) -> Title | None:
-    """Return the title of the moment at which clients got less; the first if neither did."""
-    return second if _gravity(second) > _gravity(first) else first
-
-
-def _gravity(title: Title | None) -> int:
-    return _GRAVITY.get(title.effect, 0) if title and title.effect else 0
 
 
 def in_past(template: str) -> str:
@@ -68,15 +140,15 @@ def _in_plural(template: str) -> str:
     return re.sub(r"(?<=^\{subject\} )\w+", lambda verb: _PLURAL.get(verb[0], verb[0]), template)
 
 
-def _missing(service: ClusterService) -> str:
-    down = len(service.down)
-    if service.voters and 2 * down >= service.voters:
-        return f"{down} of {service.voters} {{etcd}}members {'is' if down == 1 else 'are'} down"
+def _missing(cluster: Redundancy) -> str:
+    down = len(cluster.down)
+    if cluster.voters and 2 * down >= cluster.voters:
+        return f"{down} of {cluster.voters} {{etcd}}members {'is' if down == 1 else 'are'} down"
     return "too few {etcd}members are working together"
 
 
-def _blanks(incident: Incident, service: ClusterService) -> dict[str, str]:
-    subject, etcd = incident.subject, "etcd " if service.kubernetes else ""
+def _blanks(incident: Incident, cluster: Redundancy) -> dict[str, str]:
+    subject, etcd = incident.subject, "etcd " if cluster.kubernetes else ""
     ids = [one for one in (subject.name, subject.to, *incident.failed_together) if one]
     names = _short_names(ids, incident.names)
     name = join_with_and(sorted(names))
@@ -99,10 +171,3 @@ def _short_names(ids: Sequence[str], names: Mapping[str, str]) -> list[str]:
         hosts = {}
     whole = (member_name(one, names) for one in ids)
     return [one_line(hosts.get(name, name), MAX_NAME_CHARACTERS) for name in whole]
-
-
-_GRAVITY: Final = {
-    effect_clause(effect, kubernetes=kubernetes): gravity
-    for gravity, effect in enumerate((Effect.SLOW, Effect.FAILING, Effect.STOPPED), start=1)
-    for kubernetes in (False, True)
-}

@@ -7,7 +7,7 @@ milliseconds. Members have their name and their hex id. ``check`` contains incid
 exactly as ``watch`` prints them.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import isfinite
 from typing import Any, Final, Literal
 
@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from etcdscope.model.backup_status import BackupState
+from etcdscope.model.disruption import Disruption, Harm, Requests, Witness
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -28,6 +29,7 @@ from etcdscope.model.high_value import HighValue
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState, Step, Verdict
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment, reshape
+from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.records import replace
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.text.printable import json_bytes
@@ -86,6 +88,28 @@ class EvidenceObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     says: str | None = None
 
 
+class DisruptionObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An interval in which clients were not served well. ``source`` says how that was measured.
+
+    ``until``: while it is ``ongoing``, the time of its latest evidence. ``share``: of the requests
+    that failed. ``latency_seconds``: what a request typically took at least.
+    """
+
+    kind: Literal["member", "cluster", "apiserver", "kubernetes", "controller"]
+    name: str | None = None
+    requests: Requests
+    harm: Harm
+    since: Moment
+    until: Moment
+    seconds: float
+    ongoing: bool
+    source: Witness
+    reason: str | None = None
+    share: Share | None = None
+    latency_seconds: float | None = None
+    count: int | None = None
+
+
 class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An incident that opened, changed or closed. Only closed incidents have ``until``.
 
@@ -94,7 +118,9 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     user has accepted it. ``ended_by``: recovery, removal, threshold, timeout or closure (by a
     person), if that is known.
     ``title``: the effect on users and then the cause, in the past tense once it has closed.
-    ``outage_since``: when a warning turned into an outage, if that was later than ``since``.
+    ``outage_since``, ``outage_until``: the latest time in which nothing could be written.
+    ``disruptions``: what clients got since the incident began, as far as it was measured.
+    ``over_after_seconds``: from the first symptom until clients were served again.
 
     Only the API gives an open incident ``urgency``, whose lower numbers are more urgent, and
     ``closable``, if it is about a past event.
@@ -131,6 +157,9 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     closable: bool = False
     title: str = ""
     outage_since: Moment | None = None
+    outage_until: Moment | None = None
+    disruptions: tuple[DisruptionObject, ...] = ()
+    over_after_seconds: float | None = None
 
 
 class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -339,8 +368,32 @@ def _incident_line(
         until=None if until is None else moment(until),
         seconds=None if until is None else round(max(until - incident.since, 0.0), 3),
         outage_since=moment(incident.outage_began_at) if incident.outage_began_at else None,
+        outage_until=moment(incident.outage_ended_at)
+        if incident.outage_began_at and incident.outage_ended_at
+        else None,
+        disruptions=disruption_objects(incident.disruptions),
+        over_after_seconds=None if until is None else round(lasted(incident, until), 3),
         accepted_until=moment(incident.accepted_until) if incident.accepted_until else None,
         evidence=tuple(evidence_object(e, names) for e in incident.evidence),
+    )
+
+
+def disruption_objects(disruptions: Iterable[Disruption]) -> tuple[DisruptionObject, ...]:
+    return tuple(
+        reshape(
+            DisruptionObject,
+            one,
+            kind=one.affected.kind,
+            since=moment(one.began),
+            until=moment(one.until),
+            seconds=round(one.seconds, 3),
+            source=one.witness,
+            share=round(one.share, 3) or None,
+            latency_seconds=round(one.latency, 3) or None,
+            count=int(one.count) or None,
+        )
+        for one in disruptions
+        if one.is_notable
     )
 
 

@@ -2,11 +2,13 @@
 
 from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.cluster import Role
+from etcdscope.model.disruption import Disruption
 from etcdscope.model.finding import SELF, BlindSpot, Evidence, Severity, Subject
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict
 from etcdscope.model.public.contract import (
     BackupObject,
     CheckObject,
+    DisruptionObject,
     IncidentLine,
     MemberObject,
     SubjectObject,
@@ -79,8 +81,23 @@ def incident(data: IncidentLine, names: dict[str, str]) -> Incident:
         closed_at=None if data.until is None else parse_iso_time(data.until),
         accepted_until=parse_iso_time(data.accepted_until) if data.accepted_until else None,
         outage_began_at=parse_iso_time(data.outage_since) if data.outage_since else None,
+        outage_ended_at=parse_iso_time(data.outage_until) if data.outage_until else None,
+        disruptions=tuple(_disruption(one, ids) for one in data.disruptions),
         names=names,
         title_parts=None if data.summary.startswith(data.title) else Title.of_text(data.title),
+    )
+
+
+def _disruption(data: DisruptionObject, ids: dict[str, str]) -> Disruption:
+    name = data.name or ""
+    return reshape(
+        Disruption,
+        data,
+        affected=Subject(data.kind, ids.get(name, name) if data.kind == "member" else name),
+        witness=data.source,
+        began=parse_iso_time(data.since),
+        until=parse_iso_time(data.until),
+        latency=data.latency_seconds or 0.0,
     )
 
 

@@ -4,25 +4,79 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.model.disruption import Disruption, merge
 from etcdscope.model.finding import Severity
+from etcdscope.model.impact import harmful
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.text.impact import impact_text
 
 _DURATION_IN_NOTE: Final = re.compile(r"^Over after [\d.]+ \w+")
 
 
+# Detectors average over up to this long, so their findings begin and end later than the fault.
+_LINGERING_SECONDS: Final = 30.0
+
+
 def lasted(incident: Incident, now: float) -> float:
-    """Return the seconds from the first symptom to the end, or to ``now`` while it is open."""
-    return max((incident.closed_at or now) - incident.since, 0.0)
+    """Return the seconds from its first symptom until it was over, or until ``now``."""
+    return max(over_at(incident, now) - began_at(incident), 0.0)
+
+
+def began_at(incident: Incident) -> float:
+    """Return the time of its first symptom. Clients notice a fault before a detector does."""
+    return min((incident.since, *(one.began for one in _own_disruptions(incident))))
+
+
+def over_at(incident: Incident, now: float) -> float:
+    """Return when clients were served again, which is before the incident closes.
+
+    A fault that outlasts its disruptions, or that had none, is over when its incident closes.
+    """
+    end, disruptions = incident.closed_at or now, _own_disruptions(incident)
+    if not disruptions:
+        return end
+    last = max(one.until for one in disruptions)
+    seen_at = incident.episode.span.seen_at if incident.episode else end
+    return min(last, end) if seen_at - last <= _LINGERING_SECONDS else end
+
+
+def _own_disruptions(incident: Incident) -> list[Disruption]:
+    """Leave out those that are much older, such as that of a member that has long been down."""
+    earliest = incident.since - _LINGERING_SECONDS
+    return [one for one in harmful(incident.disruptions) if one.began >= earliest]
+
+
+def with_final_impact(incident: Incident, *later: Incident) -> Incident:
+    """Return one moment of an incident with all that later versions know of what clients got."""
+    if not (disruptions := merge(incident.disruptions, *(one.disruptions for one in later))):
+        return incident
+    title = incident.title_parts
+    for one in later:
+        title = title and title.at_least(one.title_parts)
+    with_outage = next((one for one in reversed(later) if one.outage_began_at), incident)
+    return replace(
+        incident,
+        disruptions=disruptions,
+        impact=" ".join(
+            filter(
+                None,
+                (impact_text(disruptions, over=not (later or [incident])[-1].open), incident.risk),
+            )
+        ),
+        title_parts=title,
+        outage_began_at=with_outage.outage_began_at,
+        outage_ended_at=with_outage.outage_ended_at,
+    )
 
 
 def at_its_worst(versions: Sequence[Incident]) -> Incident:
     """Return the first, surest report of the gravest diagnosis, with the last version's end.
 
-    Cause, summary, evidence, impact and steps all come from that report. Later ones describe the
-    recovery, and the version that closes an incident mixes several moments. ``versions``: oldest
-    first.
+    Cause, summary, evidence, risks and steps all come from that report. Later ones describe the
+    recovery, and the version that closes an incident mixes several moments. What clients got comes
+    from the last version. ``versions``: oldest first.
     """
     last = shown = versions[-1]
     reports = [one for one in versions if one.open] or versions
@@ -33,7 +87,7 @@ def at_its_worst(versions: Sequence[Incident]) -> Incident:
         shown = max(alike, key=lambda one: one.confidence)
     effects = dict.fromkeys((*shown.effects, *last.effects))
     return replace(
-        shown,
+        with_final_impact(shown, last),
         since=last.since,
         closed_at=last.closed_at,
         note=_DURATION_IN_NOTE.sub(f"Over after {elapsed(lasted(last, last.since))}", last.note),

@@ -43,6 +43,20 @@ def elapsed(seconds: float) -> str:
     return f"{seconds:.0f} s" if seconds < 119.5 else duration(seconds)
 
 
+def length(seconds: float) -> str:
+    """Format a measured time so that it can be compared with a log: 14 s, 2 min 31 s, 1 h 5 min."""
+    whole = max(round(seconds), 1)
+    if whole < 120:
+        return f"{whole} s"
+    if whole < 3600:
+        (first, rest), units = divmod(whole, 60), ("min", "s")
+    elif whole < 2 * 86_400:
+        (first, rest), units = divmod(round(whole / 60), 60), ("h", "min")
+    else:
+        (first, rest), units = divmod(round(whole / 3600), 24), ("d", "h")
+    return f"{first} {units[0]} {rest} {units[1]}" if rest else f"{first} {units[0]}"
+
+
 def ago(seconds: float) -> str:
     """Format how long ago something happened: just now, 8 s ago, 9 min ago."""
     return "just now" if seconds < 1 else f"{elapsed(seconds)} ago"

@@ -113,6 +113,23 @@ class Leases(Struct, frozen=True):
     stale: tuple[NodeLease, ...] = ()
 
 
+class ControllerLease(Struct, frozen=True):
+    """The Lease by which one scheduler, or one controller manager, is the active one.
+
+    ``node``: the host of its holder. ``renewed``: the holder's last renewal.
+    ``left``: the last renewal of the former holder, who ran on ``former_node``. ``taken``: when
+    the present one acquired it. Both are 0 unless etcdscope has seen the holder change.
+    """
+
+    name: str
+    node: str
+    renewed: float
+    duration: float = 15.0
+    former_node: str = ""
+    left: float = 0.0
+    taken: float = 0.0
+
+
 class Ending(Struct, frozen=True):
     """The most recent termination of a container, from its pod's status.
 

@@ -1,4 +1,4 @@
-"""Reads nodes, leases, static pods, namespaces, APIServices and CronJobs from Kubernetes."""
+"""Reads nodes, Leases, static pods, namespaces, APIServices and CronJobs from Kubernetes."""
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -15,6 +15,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_APIS,
     KUBE_ASKED,
     KUBE_BACKUP_JOBS,
+    KUBE_CONTROLLERS,
     KUBE_DENIED,
     KUBE_LEASES,
     KUBE_NAMESPACES,
@@ -35,6 +36,7 @@ from etcdscope.model.values.kubernetes import (
     StaticPod,
 )
 from etcdscope.net.deadline import Deadline
+from etcdscope.sources.kubernetes.controllers import ControllerLeases
 from etcdscope.sources.poll import Poll
 
 if TYPE_CHECKING:
@@ -101,6 +103,7 @@ class KubernetesSource:
             client, "/apis/apiregistration.k8s.io/v1/apiservices", objects.ApiServiceObject
         )
         self._cron_jobs = Reflector(client, "/apis/batch/v1/cronjobs", objects.CronObject)
+        self._controllers = ControllerLeases(client, now)
         self._reflectors: dict[str, Reflector[Any]] = {
             "nodes": self._nodes,
             "leases": self._leases,
@@ -108,6 +111,7 @@ class KubernetesSource:
             "namespaces": self._namespaces,
             "apiservices": self._api_services,
             "cronjobs": self._cron_jobs,
+            **self._controllers.reflectors,
         }
         if only_pods:
             self._reflectors = {"pods": self._pods}
@@ -214,6 +218,8 @@ class KubernetesSource:
         for reflector, signal, fact in facts:
             if reflector.known and reflector.failure is None:
                 yield Observation(signal, fact())
+        if controllers := self._controllers.leases():
+            yield Observation(KUBE_CONTROLLERS, controllers)
         yield Observation(KUBE_RENEWALS, float(self._renewals))
 
     def _all_nodes(self) -> Nodes:

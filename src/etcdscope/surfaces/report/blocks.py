@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from etcdscope.model.disruption import Interval
 from etcdscope.model.incident import Step
-from etcdscope.surfaces.report.availability import Availability, Interval
+from etcdscope.surfaces.report.availability import Availability
 from etcdscope.surfaces.view.chart_data import Drawn
 from etcdscope.surfaces.view.service import MemberService
 

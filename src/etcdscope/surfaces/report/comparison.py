@@ -7,13 +7,13 @@ from math import ceil
 import numpy as np
 from msgspec import Struct
 
+from etcdscope.model.disruption import Interval
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.hourly import HOUR_SECONDS, SIZE_HOURS, highest_of, known
 from etcdscope.model.timeseries.slow_growth import forecast_slow_growth, slow_growth
 from etcdscope.store.archive import Archive
 from etcdscope.store.past_hours import stored_hours
 from etcdscope.store.sampler import SLOT
-from etcdscope.surfaces.report.availability import Interval
 from etcdscope.surfaces.view.chart_data import TimeSpan, draw_history
 from etcdscope.surfaces.view.charts import BY_ID
 

@@ -7,12 +7,13 @@ from typing import Final
 
 import numpy as np
 
+from etcdscope.model.disruption import Interval
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.model.text.formatting import elapsed, member_name, moment, size, value
 from etcdscope.store.chunks import Floats
 from etcdscope.store.sampler import SLOT
 from etcdscope.surfaces.html_file import Html, tag
-from etcdscope.surfaces.report.availability import Availability, Interval, ServiceState
+from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import ChartBlock, ServiceBlock
 from etcdscope.surfaces.report.period import DAY, timestamp
 

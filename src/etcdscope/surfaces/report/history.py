@@ -6,24 +6,26 @@ from typing import Final
 
 import numpy as np
 
+from etcdscope.model.disruption import KUBERNETES_API, Disruption, Interval, ServiceRecord
+from etcdscope.model.finding import CLUSTER
 from etcdscope.model.incident import Event, Incident, Verdict, warnings_and_critical
 from etcdscope.model.persisted import PersistedState
-from etcdscope.model.public.retrospect import at_its_worst
+from etcdscope.model.public.retrospect import at_its_worst, began_at, over_at
 from etcdscope.model.records import replace
+from etcdscope.model.values.kubernetes import KubernetesUse
 from etcdscope.store.archive import Archive
 from etcdscope.store.persisted import MEMORY, NAME
-from etcdscope.surfaces.report.availability import (
-    Availability,
-    Interval,
-    WriteOutage,
-    outages_of,
-    read_availability,
-)
+from etcdscope.surfaces.report.availability import Availability, availability_in, in_a_row
 from etcdscope.surfaces.report.comparison import (
     PeriodFigures,
     QuotaDate,
     read_figures,
     read_quota_date,
+)
+from etcdscope.surfaces.report.older_availability import (
+    WriteOutage,
+    availability_by_samples,
+    outages_of,
 )
 from etcdscope.surfaces.view.chart_data import (
     Drawn,
@@ -43,11 +45,15 @@ SIZE_POINTS: Final = 10_000
 
 @dataclass(frozen=True)
 class StoredCluster:
-    """``keys``: its names in the history; a restore gives a cluster another id."""
+    """``keys``: its names in the history; a restore gives a cluster another id.
+
+    ``under_kubernetes``: its agent watches the Kubernetes whose main etcd it is.
+    """
 
     name: str
     keys: tuple[str, ...]
     members: Mapping[str, str]
+    under_kubernetes: bool = False
 
 
 @dataclass(frozen=True)
@@ -68,6 +74,7 @@ class ClusterHistory:
     """``incidents``: as they were at the end of the span, but each at its highest severity.
 
     ``last_verdict``: the one that held at the last observation in the span.
+    ``availability``: of etcd. ``of_kubernetes``: of its API servers, where those are known.
     """
 
     name: str
@@ -81,11 +88,14 @@ class ClusterHistory:
     figures_before: PeriodFigures | None = None
     quota_date: QuotaDate | None = None
     last_verdict: Verdict | None = None
+    of_kubernetes: Availability | None = None
+    disruptions: tuple[Disruption, ...] = ()
 
     def seconds_of(self, incident: Incident) -> float:
         """Return its time within the span; that of an open one up to the last observation."""
         end = incident.closed_at or self.availability.last_observed or incident.opened_at
-        return max(min(end, self.span[1]) - max(incident.since, self.span[0]), 0.0)
+        begin, end = began_at(incident), over_at(incident, end)
+        return max(min(end, self.span[1]) - max(begin, self.span[0]), 0.0)
 
 
 async def stored_clusters(archive: Archive) -> list[StoredCluster]:
@@ -101,6 +111,7 @@ async def stored_clusters(archive: Archive) -> list[StoredCluster]:
             name,
             tuple(keys),
             {m.id: m.name for key in keys if key in states for m in states[key].known_roster()},
+            any(key in states and states[key].kubernetes == KubernetesUse.ALL for key in keys),
         )
         for name, keys in sorted(groups.items())
         # Until a member has answered, the agent stores a cluster under its address.
@@ -116,6 +127,10 @@ async def incidents_of(archive: Archive, cluster: StoredCluster, span: Interval)
 async def events_of(archive: Archive, cluster: StoredCluster, incident: Incident) -> list[Event]:
     found = [e for key in cluster.keys for e in await archive.events_of(key, incident, _NO_LIMIT)]
     return sorted(found, key=lambda event: event.at)
+
+
+async def record_of(archive: Archive, cluster: StoredCluster, span: Interval) -> ServiceRecord:
+    return ServiceRecord.joined([await archive.record(key, *span) for key in cluster.keys])
 
 
 async def read_history(
@@ -138,14 +153,28 @@ async def read_history(
         grid = TimeSpan(begin, end, in_whole_hours(step) if begin < samples_begin else step)
         return await draw_history([BY_ID[one] for one in ids], grid, names, archive, cluster.keys)
 
+    record = await record_of(archive, cluster, span)
+    recorded_from = min(max(record.began, begin), end)
+    periods = availability_in(record, CLUSTER, (recorded_from, end)).periods
+    if begin < recorded_from:
+        older = begin, recorded_from
+        periods = (
+            await availability_by_samples(archive, cluster.keys, older, outages)
+        ).periods + periods
+    affected = {one.affected for one in record.disruptions}
+    has_kubernetes = recorded_from < end and (
+        cluster.under_kubernetes or KUBERNETES_API in affected
+    )
     return ClusterHistory(
         cluster.name,
         span,
-        await read_availability(archive, cluster.keys, span, outages),
+        in_a_row(periods),
         tuple(incidents),
         tuple(still_open),
         tuple(_growth(*await drawn(("db-size", "db-in-use", "quota-used"), SIZE_POINTS))),
         tuple(chart for chart in await drawn(charts, CHART_POINTS) if chart.lines),
+        of_kubernetes=availability_in(record, KUBERNETES_API, span) if has_kubernetes else None,
+        disruptions=record.disruptions,
     )
 
 

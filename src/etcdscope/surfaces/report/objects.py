@@ -5,11 +5,18 @@ from typing import Any
 
 from msgspec import Struct
 
-from etcdscope.model.public.contract import BackupObject, IncidentLine, backup_object, latest_line
+from etcdscope.model.public.contract import (
+    BackupObject,
+    DisruptionObject,
+    IncidentLine,
+    backup_object,
+    disruption_objects,
+    latest_line,
+)
 from etcdscope.model.public.json_schemas import schema_of
-from etcdscope.model.public.reshaping import Moment, moment
+from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.surfaces.cluster_facts import versions_of
-from etcdscope.surfaces.report.availability import ServiceState
+from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory
 from etcdscope.surfaces.report.postmortem import Postmortem
@@ -22,6 +29,16 @@ class StatePeriodObject(Struct, frozen=True):
     since: Moment
     until: Moment
     state: str
+
+
+class AvailabilityObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """``availability``: the available share of the observed time; left out if there is none."""
+
+    availability: float | None = None
+    available_seconds: float
+    unavailable_seconds: float
+    not_observed_seconds: float
+    periods: tuple[StatePeriodObject, ...]
 
 
 class DatabaseGrowthObject(Struct, frozen=True):
@@ -48,7 +65,7 @@ class TimelineEntryObject(Struct, frozen=True):
 
 
 class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """``availability``: the available share of the observed time; left out if there is none.
+    """``availability`` and the next four fields are those of etcd, as in ``AvailabilityObject``.
 
     ``versions``, ``backup``: at the last observation in the period.
     """
@@ -67,6 +84,8 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
     quota_full: QuotaDateObject | None = None
     versions: tuple[str, ...] = ()
     backup: BackupObject | None = None
+    kubernetes: AvailabilityObject | None = None
+    disruptions: tuple[DisruptionObject, ...] = ()
 
 
 class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -93,10 +112,8 @@ def report_object(found: Postmortem | Sequence[ClusterHistory]) -> HistoryReport
     )
 
 
-def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
-    availability = cluster.availability
-    return ClusterHistoryObject(
-        name=cluster.name,
+def _availability(availability: Availability) -> AvailabilityObject:
+    return AvailabilityObject(
         availability=availability.ratio,
         available_seconds=round(availability.seconds(ServiceState.AVAILABLE), 3),
         unavailable_seconds=round(availability.seconds(ServiceState.UNAVAILABLE), 3),
@@ -105,6 +122,16 @@ def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
             StatePeriodObject(moment(one.begin), moment(one.end), one.state.label)
             for one in availability.periods
         ),
+    )
+
+
+def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
+    return reshape(
+        ClusterHistoryObject,
+        _availability(cluster.availability),
+        name=cluster.name,
+        kubernetes=_availability(cluster.of_kubernetes) if cluster.of_kubernetes else None,
+        disruptions=disruption_objects(cluster.disruptions),
         incidents=tuple(map(latest_line, cluster.incidents)),
         short_faults=short_faults(cluster.incidents),
         versions=versions_of(cluster.last_verdict),

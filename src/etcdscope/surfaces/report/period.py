@@ -6,10 +6,14 @@ from datetime import tzinfo
 from math import floor
 from typing import Final
 
+from etcdscope.model.disruption import Interval
 from etcdscope.model.episode import DEFAULT_WAITS
 from etcdscope.model.finding import Severity
+from etcdscope.model.impact import harmful, outages, within
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
-from etcdscope.model.text.formatting import count, duration, elapsed, moment, share, size
+from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.text.formatting import count, duration, elapsed, length, moment, share, size
+from etcdscope.model.text.impact import impact_sentences, impact_text
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
@@ -42,7 +46,12 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         yield HeadingBlock(2, f"Cluster {cluster.name}")
         yield from last_state_blocks(cluster, zone)
         yield HeadingBlock(3, "Availability")
-        yield from availability_blocks(cluster.availability, zone)
+        yield from availability_of(cluster, cluster.span, zone)
+        if measured := impact_sentences(
+            within(harmful(cluster.disruptions), cluster.span), over=True
+        ):
+            yield HeadingBlock(3, "What clients got")
+            yield ListBlock([Step(sentence) for sentence in measured])
         yield from _incidents(cluster, zone)
         yield from _short_faults(cluster)
         yield from _risks(cluster, zone)
@@ -65,26 +74,39 @@ def _overview(cluster: ClusterHistory, zone: tzinfo) -> tuple[str, ...]:
     return cluster.name, percent(cluster.availability.ratio), percent(observed), *counts, full
 
 
-def availability_blocks(availability: Availability, zone: tzinfo) -> Iterator[Block]:
+def availability_of(cluster: ClusterHistory, span: Interval, zone: tzinfo) -> Iterator[Block]:
+    """Kubernetes comes first, since it can fail while etcd has a quorum."""
+    of_kubernetes = cluster.of_kubernetes and cluster.of_kubernetes.within(*span)
+    if of_kubernetes and of_kubernetes.ratio is not None:
+        yield from _availability(of_kubernetes, "Kubernetes was available", zone)
+    subject = "etcd was available" if of_kubernetes else "Available"
+    yield from _availability(cluster.availability.within(*span), subject, zone)
+
+
+def _availability(availability: Availability, subject: str, zone: tzinfo) -> Iterator[Block]:
     if availability.ratio is None:
         yield "The cluster was not observed in this time, so its availability is unknown."
         return
     yield (
-        f"Available for {percent(availability.ratio)} of the"
+        f"{subject} for {percent(availability.ratio)} of the"
         f" {elapsed(availability.observed_seconds)} observed."
-        f" Unavailable: {elapsed(availability.seconds(ServiceState.UNAVAILABLE))}."
+        f" Unavailable: {_exactly(availability.seconds(ServiceState.UNAVAILABLE))}."
         f" Not observed: {elapsed(availability.seconds(ServiceState.NOT_OBSERVED))}."
     )
     yield availability
     periods = [one for one in availability.periods if one.state is not ServiceState.AVAILABLE]
     longest = sorted(periods, key=lambda one: (-one.state, one.begin - one.end))[:MOST_ROWS]
     rows = [
-        (timestamp(p.begin, zone), timestamp(p.end, zone), elapsed(p.end - p.begin), p.state.label)
+        (timestamp(p.begin, zone), timestamp(p.end, zone), length(p.end - p.begin), p.state.label)
         for p in sorted(longest, key=lambda one: one.begin)
     ]
     if rows:
         yield TableBlock(("From", "To", "Duration", "State"), rows)
     yield from _omitted(len(periods))
+
+
+def _exactly(seconds: float) -> str:
+    return length(seconds) if seconds else elapsed(seconds)
 
 
 def _incidents(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
@@ -121,8 +143,17 @@ def _by_cause(cluster: ClusterHistory, incidents: Sequence[Incident]) -> TableBl
     for cause, found in causes.items():
         seconds = [cluster.seconds_of(one) for one in found]
         times = elapsed(sum(seconds)), elapsed(max(seconds))
-        rows.append((cause, str(found[0].severity), str(len(found)), *times))
-    return TableBlock(("Cause", "Highest severity", "Count", "Total time", "Longest"), rows)
+        stopped = _outage_time(found, cluster.span)
+        rows.append((cause, str(found[0].severity), str(len(found)), *times, stopped))
+    columns = "Cause", "Highest severity", "Count", "Incidents in all", "Longest", "Outages in all"
+    return TableBlock(columns, rows)
+
+
+def _outage_time(incidents: Sequence[Incident], span: Interval) -> str:
+    """An outage is often only a short part of its incident. Earlier releases did not record it."""
+    own = (d for incident in incidents if incident.outage_began_at for d in incident.disruptions)
+    total = outages(within(own, span))
+    return length(total.seconds) if total else ""
 
 
 def incident_table(
@@ -132,15 +163,22 @@ def incident_table(
     rows = [
         (
             timestamp(one.since, zone),
-            "open" if one.closed_at is None else elapsed(one.closed_at - one.since),
+            "open" if one.closed_at is None else elapsed(lasted(one, one.closed_at)),
             str(one.severity),
-            one.summary,
+            _what_happened(one),
             one.id,
         )
         for one in sorted(gravest[:MOST_ROWS], key=lambda one: one.since)
     ]
     yield TableBlock(("Start", "Duration", "Severity", "Summary", "Id"), rows)
     yield from _omitted(len(incidents))
+
+
+def _what_happened(incident: Incident) -> str:
+    """A summary has the figures of the first seconds, and the record has the final ones."""
+    if measured := impact_text(incident.disruptions, over=not incident.open):
+        return f"{incident.title}. {measured}"
+    return incident.summary
 
 
 def _omitted(total: int) -> Iterator[str]:

@@ -7,7 +7,9 @@ from datetime import tzinfo
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.disruption import Interval
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
+from etcdscope.model.public.retrospect import began_at, lasted
 from etcdscope.model.text.formatting import (
     certainty,
     duration,
@@ -16,7 +18,7 @@ from etcdscope.model.text.formatting import (
     subject_label,
 )
 from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.availability import Interval, ServiceState
+from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.blocks import (
     Block,
     ChartBlock,
@@ -31,13 +33,14 @@ from etcdscope.surfaces.report.history import (
     events_of,
     incidents_of,
     read_history,
+    record_of,
 )
-from etcdscope.surfaces.report.period import availability_blocks, incident_table, timestamp
+from etcdscope.surfaces.report.period import availability_of, incident_table, timestamp
 from etcdscope.surfaces.view.cause_chart import listed_charts
 from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
 from etcdscope.surfaces.view.charts import Chart
 from etcdscope.surfaces.view.course import Picture, picture_span, read_course, read_picture
-from etcdscope.surfaces.view.service import stored_verdicts
+from etcdscope.surfaces.view.verdicts import stored_verdicts
 
 LATEST: Final = "last"
 # Seconds before and after the incident that the report covers.
@@ -84,8 +87,9 @@ async def read_postmortem(
 
     shown = picture_span(worst, now)
     verdicts = await stored_verdicts(archive, cluster.keys, shown)
+    record = await record_of(archive, cluster, (shown.begin, shown.end))
     events = await events_of(archive, cluster, incident)
-    course = await read_course(worst, events, verdicts, now, draw)
+    course = await read_course(worst, events, record, verdicts, now, draw)
     timeline = [(one.at, one.say) for one in course.moments if not one.restates]
     timeline += [
         (gap.begin, f"The cluster was not observed for {elapsed(gap.end - gap.begin)}.")
@@ -93,7 +97,7 @@ async def read_postmortem(
         if gap.state is ServiceState.NOT_OBSERVED and incident.since <= gap.begin < end
     ]
     timeline.sort(key=lambda entry: entry[0])
-    picture = await read_picture(worst, verdicts, shown, draw)
+    picture = await read_picture(worst, record, verdicts, shown, draw)
     return Postmortem(worst, history, tuple(timeline), course.ended_by, picture)
 
 
@@ -107,9 +111,11 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     yield HeadingBlock(2, "Impact")
     if picture.service_text:
         yield picture.service_text
-    if incident.impact:
+    if incident.risk:
+        yield f"The risk, as reported at that time: {incident.risk}"
+    elif incident.impact and not incident.disruptions:  # of an earlier release
         yield f"As reported at that time: {incident.impact}"
-    yield from availability_blocks(cluster.availability.within(*marked), zone)
+    yield from availability_of(cluster, (began_at(incident), marked[1]), zone)
     yield HeadingBlock(2, "Timeline")
     rows = [
         (timestamp(at, zone), _after(at - incident.since), text) for at, text in postmortem.timeline
@@ -155,13 +161,16 @@ def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
     subject = subject_label(incident.subject, incident.names)
     yield f"Cause: {incident.cause} on {subject} ({certainty(incident.confidence)})"
     yield f"Highest severity: {incident.severity}"
-    yield f"First symptom: {timestamp(incident.since, zone)} ({zone})"
-    yield f"Reported after: {duration(max(incident.opened_at - incident.since, 0.0))}"
+    yield f"First symptom: {timestamp(began_at(incident), zone)} ({zone})"
+    yield f"Detected after: {duration(max(incident.opened_at - began_at(incident), 0.0))}"
+    if began := incident.outage_began_at:
+        ended = f" to {timestamp(end, zone)}" if (end := incident.outage_ended_at) else ""
+        yield f"Outage: from {timestamp(began, zone)}{ended}"
     if incident.closed_at is None:
         yield "Closed: not yet"
     else:
-        lasted = elapsed(incident.closed_at - incident.since)
-        yield f"Closed: {timestamp(incident.closed_at, zone)}, after {lasted}"
+        yield f"Over after: {elapsed(lasted(incident, incident.closed_at))}"
+        yield f"Closed: {timestamp(incident.closed_at, zone)}"
     yield f"Id: {incident.id}"
 
 

@@ -5,19 +5,17 @@ from dataclasses import dataclass
 from typing import Final
 
 from etcdscope.diagnose.step import State
+from etcdscope.model.disruption import ServiceRecord, merge
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
-from etcdscope.surfaces.view import actions, chart_data
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
+from etcdscope.model.text.impact import impact_sentences
+from etcdscope.surfaces.view import actions, chart_data, older_service
 from etcdscope.surfaces.view.cause_chart import CauseChart, cause_chart
 from etcdscope.surfaces.view.chart_data import Draw, TimeSpan
 from etcdscope.surfaces.view.ending import what_ended
-from etcdscope.surfaces.view.service import (
-    OBSERVED_CHARTS,
-    MemberService,
-    service_of,
-    service_text,
-)
+from etcdscope.surfaces.view.service import MemberService, service_of
 from etcdscope.surfaces.view.shapes import (
     CauseChartObject,
     LimitObject,
@@ -33,6 +31,7 @@ from etcdscope.surfaces.view.timeline import moments
 BEFORE_SHARE, BEFORE_SECONDS = 0.4, 60.0
 AFTER_SHARE, AFTER_SECONDS = 0.2, 30.0
 POINTS: Final = 300
+NOTHING_MEASURED: Final = "No slow or failing requests were measured."
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,25 +59,50 @@ def picture_span(incident: Incident, now: float) -> TimeSpan:
 
 
 async def read_picture(
-    incident: Incident, verdicts: Sequence[Event], span: TimeSpan, draw: Draw
+    incident: Incident, record: ServiceRecord, verdicts: Sequence[Event], span: TimeSpan, draw: Draw
 ) -> Picture:
     """``verdicts``: those of the span, after the one that held at its beginning."""
-    service = service_of(verdicts, span, await draw(OBSERVED_CHARTS, span))
-    text = service_text(service, (incident.since, incident.closed_at or span.end))
+    service = await _service(incident, record, verdicts, span, draw)
+    period = incident.since, incident.closed_at or span.end
+    if incident.opened_at < record.began and not incident.disruptions:
+        text = older_service.service_text(service, period)
+    else:
+        # The history has all disruptions, and the latest version of those that still go on.
+        stored = (one for one in record.during(*period) if incident.open or one.until <= period[1])
+        disruptions = merge(incident.disruptions, stored)
+        text = " ".join(impact_sentences(disruptions, over=not incident.open)) or NOTHING_MEASURED
     return Picture(span, await cause_chart(incident, span, draw), service, text)
 
 
 async def read_course(
-    incident: Incident, events: Sequence[Event], verdicts: Sequence[Event], now: float, draw: Draw
+    incident: Incident,
+    events: Sequence[Event],
+    record: ServiceRecord,
+    verdicts: Sequence[Event],
+    now: float,
+    draw: Draw,
 ) -> Course:
-    """``events``: those of the incident. ``verdicts``: as for its picture."""
-    span = picture_span(incident, now)
-    service = service_of(verdicts, span, await draw(OBSERVED_CHARTS, span))
+    """``events``: those of the incident. ``record``, ``verdicts``: as for its picture."""
+    service = await _service(incident, record, verdicts, picture_span(incident, now), draw)
     changes = await draw(actions.CHARTS, actions.span_of(incident, now))
     done = actions.actions_of(incident, changes, verdicts)
     return Course(
         moments(incident, events, verdicts, service, done), what_ended(incident, done, verdicts)
     )
+
+
+async def _service(
+    incident: Incident, record: ServiceRecord, verdicts: Sequence[Event], span: TimeSpan, draw: Draw
+) -> tuple[MemberService, ...]:
+    if incident.opened_at < record.began:
+        observed = await draw(older_service.OBSERVED_CHARTS, span)
+        return older_service.service_by_verdicts(verdicts, span, observed)
+    listed = (one for event in verdicts if event.verdict for one in event.verdict.members)
+    names = {one.id: one.name for one in listed if not one.is_learner} or incident.names
+    # The newest evaluation is a moment old, which is no gap.
+    is_current = span.end - record.until < STEADY_SCRAPE_SECONDS + span.step
+    end = min(span.end, record.until) if is_current else span.end
+    return service_of(record, names, (max(span.begin, record.began), end))
 
 
 def picture_object(picture: Picture, state: State) -> PictureObject:

@@ -4,13 +4,15 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.detect.service.record import KEEP_SECONDS
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
 from etcdscope.surfaces.view.chart_data import TimeSpan
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.service import stored_verdicts, verdicts_in
+from etcdscope.surfaces.view.verdicts import stored_verdicts, verdicts_in
 
 # Events in memory without a data directory: some hundred incidents.
 IN_MEMORY: Final = 2_000
@@ -88,6 +90,16 @@ class IncidentHistory:
         if archive := self._watched.archive:
             return await stored_verdicts(archive, await self._names(), span)
         return verdicts_in(self._events, span)
+
+    async def record(self, span: TimeSpan) -> ServiceRecord:
+        """Return the service record of a span. Without a history, only its recent part is known."""
+        recent, archive = self._watched.state().window.persisted.record, self._watched.archive
+        names = await self._names()
+        stored = [await archive.record(name, span.begin, span.end) for name in names if archive]
+        if recent.spans:
+            begin = max(recent.began, recent.until - KEEP_SECONDS)
+            recent = replace(recent, spans=((begin, recent.until),))
+        return ServiceRecord.joined((*stored, recent))
 
     def _in_memory(self) -> list[Incident]:
         """Return the latest version of each incident that is open or was reported recently."""

@@ -13,6 +13,7 @@ from typing import Final
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.contract import evidence_object
+from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.records import replace
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import elapsed, join_with_and, member_name, subject_label
@@ -65,8 +66,7 @@ def moments(
         *_verdicts(during),
     ]
     if incident.closed_at is not None:
-        lasted = max(incident.closed_at - incident.since, 0.0)
-        say = incident.note or f"Over after {elapsed(lasted)}."
+        say = incident.note or f"Over after {elapsed(lasted(incident, incident.closed_at))}."
         found.append(_moment(incident.closed_at, "closed", say))
     return tuple(sorted(found, key=lambda moment: moment.at))
 

@@ -39,7 +39,7 @@ MIN_FSYNC_COUNT = 100.0
         on_same_subject("backend-commit-slow", "cpu-starved", "disk-shared", "wal-fsync-slow"),
     ),
     kubernetes="writes are slow",
-    impact="Every write takes longer than with another leader.",
+    impact="Every write can take longer than with another leader.",
     runbook=(
         remedy(
             Procedure.MOVE_LEADER,

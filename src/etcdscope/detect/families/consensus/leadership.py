@@ -49,7 +49,7 @@ FLAPPING_RESOLVE_SECONDS = 12.0
         on_any_subject(*SLOW_REQUESTS, within=15),
     ),
     kubernetes="writes stop",
-    impact="All writes and most reads wait or fail.",
+    impact="Until there is a leader, all writes and most reads wait or fail.",
     runbook=(
         Step(
             "Check which members answer, and their raft terms.",
@@ -141,7 +141,7 @@ def _old_leader_exited(window: Window, at: float, old_leader: str) -> bool:
         on_any_subject(*SLOW_REQUESTS, within=15),
         on_any_subject("errors-rising", within=20, max_effect_seconds=15),
     ),
-    impact="Writes stopped during the election.",
+    impact="Writes may have waited during the election.",
 )
 def leader_changed(window: Window, limits: Limits) -> Iterator[Finding]:
     """The cluster has elected another leader.
@@ -182,7 +182,7 @@ def leader_changed(window: Window, limits: Limits) -> Iterator[Finding]:
         on_any_subject(*SLOW_REQUESTS, within=15),
     ),
     kubernetes="writes are slow",
-    impact="Each election stops writes for a second or more. Controllers lose their leases.",
+    impact="Each election can stop writes for a second or more. Controllers can lose their leases.",
     runbook=(
         Step("Check disk, CPU and network of the member that keeps losing leadership."),
         remedy(Procedure.MOVE_LEADER, "Move leadership to a healthy member."),

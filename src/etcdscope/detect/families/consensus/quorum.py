@@ -95,9 +95,11 @@ _RECONNECT = (
         on_any_subject(*SLOW_REQUESTS, within=15),
     ),
     kubernetes="writes stop",
-    impact="All writes and most reads fail. A read that succeeds may return old data. In"
-    " Kubernetes: running pods keep running, but nothing can be deployed or rescheduled.",
-    etcd_impact="All writes and most reads fail. A read that succeeds may return old data.",
+    impact="Until a quorum is back, all writes and most reads fail. A read that succeeds may"
+    " return old data. In Kubernetes: running pods keep running, but nothing can be deployed or"
+    " rescheduled.",
+    etcd_impact="Until a quorum is back, all writes and most reads fail. A read that succeeds may"
+    " return old data.",
     runbook=(
         remedy(Procedure.BRING_BACK),
         *alternative(
@@ -431,7 +433,6 @@ def _all_members_unresponsive(window: Window) -> bool:
     closes_after=1.5,
     kubernetes="no margin",
     impact="If one more member fails, the quorum is lost.",
-    impact_if={"the cluster serves": "Clients are not affected yet."},
     runbook=(
         Step("Stop all maintenance on the remaining members."),
         Step(
@@ -544,7 +545,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     limits={"info": float(thresholds.MAX_VOTERS)},
     opens_after=2.0,
     closes_after=1.0,
-    impact="Writes are slower: each one waits for a majority of all members.",
+    impact="Writes can be slower, since each one waits for a majority of all members.",
     runbook=(
         Step(
             "Remove members until five are left, one at a time.",

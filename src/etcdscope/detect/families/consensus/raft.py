@@ -59,7 +59,8 @@ FAILURE_LOOKBACK_SECONDS = 3.0
         on_same_subject("proposals-failing"),
     ),
     kubernetes="reads wait",
-    impact="Most reads through this member wait. Past 5,000 entries it refuses writes.",
+    impact="Most reads through this member can wait. When it is 5,000 entries behind, it refuses"
+    " writes.",
     runbook=(
         Step(
             "Check for a running defragmentation or compaction.",
@@ -113,7 +114,7 @@ def apply_lag(window: Window, limits: Limits) -> Iterator[Finding]:
     momentary=True,  # past failures must not keep an incident open
     explains=(on_any_subject("errors-rising", within=20), on_any_subject(*KUBERNETES, within=60)),
     kubernetes="writes stop",
-    impact="Writes through this member time out.",
+    impact="Writes through this member can time out.",
     runbook=(
         Step(
             "Check that the member has a leader.",
@@ -172,7 +173,8 @@ MIN_BACKLOG_SECONDS = 3.0
     closes_after=1.0,
     explains=(on_any_subject(*KUBERNETES, within=60),),
     kubernetes="writes are slow",
-    impact="Writes through this member wait for seconds. After 7 s they fail, and clients retry.",
+    impact="Writes through this member can wait for seconds. If they wait for 7 s, they fail, and"
+    " clients retry.",
     runbook=(
         Step(
             "On a follower, check the network to the leader. On the leader, check its disk and its"
@@ -238,7 +240,7 @@ def _commit_rate(window: Window) -> float:
     opens_after=5.0,
     closes_after=1.0,
     kubernetes="reads wait",
-    impact="Most reads through this member wait or fail, including those of Kubernetes.",
+    impact="Most reads through this member can wait or fail, including those of Kubernetes.",
     runbook=(
         Step(
             "Compare a normal read with one that does not ask the leader.",
@@ -357,8 +359,8 @@ STORM_RESOLVE_SECONDS = 30.0
         on_member_or_its_links("apply-lag", "link-lossy", "link-saturated", "link-slow", within=30),
     ),
     kubernetes="one API server",
-    impact="The follower does not count for the quorum, and its clients read old data. Snapshots"
-    " load the disks and the network of both members.",
+    impact="The follower does not count for the quorum, and its clients can read old data."
+    " Snapshots load the disks and the network of both members.",
     runbook=(
         Step(
             "Watch the leader's snapshot counters.",

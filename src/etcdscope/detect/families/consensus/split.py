@@ -42,7 +42,7 @@ from etcdscope.model.timeseries.window import Window
         STOPPED_FOR_REPAIR,
     ),
     kubernetes="data differ",
-    impact="Both leaders accept writes. The writes on one side will be lost.",
+    impact="Both leaders can accept writes, and those on one side will be lost.",
     runbook=(
         stop("Stop the wrong leader at once.", "systemctl stop etcd   # on {member}", at_once=True),
         Step(

@@ -63,8 +63,8 @@ def member_id_duplicate(window: Window, limits: Limits) -> Iterator[Finding]:
         ),
     ),
     kubernetes="data differ",
-    impact="Nothing is replicated between them. A client reads only what was written to the cluster"
-    " that it has reached, and a lock can be held once in each.",
+    impact="Nothing is replicated between them. A client can read only what was written to the"
+    " cluster that it has reached, and a lock can be held once in each.",
     runbook=(
         Step("If they are meant to be separate, monitor each with its own --endpoints, and stop."),
         Step("Otherwise stop their clients, so that the data no longer changes."),

@@ -68,9 +68,10 @@ REPLACE_STEPS = (
         STOPPED_FOR_REPAIR,
     ),
     kubernetes="data differ",
-    impact="Clients get different answers from different members, and write based on them. In"
-    " Kubernetes, objects flicker and controllers undo each other's work.",
-    etcd_impact="Clients get different answers from different members, and write based on them.",
+    impact="Clients can get different answers from different members, and write based on them. In"
+    " Kubernetes, objects can flicker and controllers undo each other's work.",
+    etcd_impact="Clients can get different answers from different members, and write based on"
+    " them.",
     runbook=(
         Step(
             "Compare the hashes, while no compaction runs.",
@@ -232,8 +233,8 @@ def _last_hash_time(window: Window, members: Sequence[str]) -> float:
     closes_after=1.0,
     explains=(on_any_subject("proposals-failing"),),
     kubernetes="writes stop",
-    impact='Writes, compactions and leases fail with "corrupt cluster". Reads still work, so'
-    " clients that only read notice nothing.",
+    impact='Until the alarm is disarmed, writes, compactions and leases fail with "corrupt'
+    ' cluster". Clients that only read may notice nothing.',
     runbook=(
         Step("Do not just disarm the alarm: first find the member with the wrong data."),
         *REPLACE_STEPS,
@@ -282,7 +283,7 @@ def alarm_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
     closes_after=15.0,
     explains=(STOPPED_FOR_REPAIR,),
     kubernetes="data differ",
-    impact="A user's permissions differ from member to member; clients fail on some endpoints"
+    impact="A user's permissions differ from member to member; clients can fail on some endpoints"
     " only.",
     runbook=(
         Step(

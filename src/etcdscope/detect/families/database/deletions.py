@@ -51,8 +51,8 @@ _FILLED_QUOTA: Final = "filled the quota"  # a variant of the runbook
     limits={"share": MIN_DELETED_RATIO, "least_keys": MIN_DELETED_KEYS},
     independent_fault=True,
     traits=Trait.PAST_EVENT,
-    impact="Clients act as if the deleted keys had never existed. etcd keeps their values until a"
-    " compaction; after that only a snapshot has them.",
+    impact="Clients may act as if the deleted keys had never existed. etcd keeps their values"
+    " until a compaction; after that only a snapshot has them.",
     runbook=(
         remedy(
             Procedure.SAVE_SNAPSHOT,

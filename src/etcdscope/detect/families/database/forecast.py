@@ -73,7 +73,7 @@ _RUNBOOK = (
     closes_after=20.0,
     one_incident_per_cluster=True,
     kubernetes="quota fills up",
-    impact="Writes still work. When the quota is full, the cluster refuses every write.",
+    impact="When the quota is full, the cluster refuses every write.",
     runbook=_RUNBOOK,
     runbook_variants={UNCOMPACTED: (*_RUNBOOK, TURN_ON_COMPACTION)},
 )

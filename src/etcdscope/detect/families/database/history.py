@@ -54,8 +54,7 @@ MIN_REVISIONS_PER_KEY = 10.0
     closes_after=5.0,
     explains=(on_any_subject("quota-forecast", "quota-near", before=UNLIMITED_SECONDS),),
     kubernetes="quota fills up",
-    impact="The database grows with old revisions until the quota is full. Watchers and reads are"
-    " not affected yet.",
+    impact="The database grows with old revisions until the quota is full.",
     runbook=(
         Step(
             "In Kubernetes, search the API servers' logs for errors of the compactor.",

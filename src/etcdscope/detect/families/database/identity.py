@@ -38,16 +38,16 @@ EMPTY_INDEX_RATIO = 0.5
 MISMATCH_MAX_AGE_SECONDS = 60.0
 
 _CLIENTS_AHEAD = (
-    "Clients with a cached revision are ahead of the cluster: watches miss events or hang,"
-    " and caches stay stale."
+    "Clients with a cached revision are ahead of the cluster: watches can miss events or hang,"
+    " and caches can stay stale."
 )
 # A restore or a wipe stops all members. It continues the incident of that outage.
 _AFTER_OUTAGE = on_any_subject(
     "cluster-unreachable", "quorum-lost", before=UNLIMITED_SECONDS, only_past_effects=True
 )
 _ALL_DATA_GONE = Advice(
-    "Clients read an empty database, and a restore discards what they write now. In Kubernetes:"
-    " all objects are gone, and kubelets may stop the pods that they no longer find.",
+    "Clients can only read an empty database, and a restore discards what they write now. In"
+    " Kubernetes: all objects are gone, and kubelets may stop the pods that they no longer find.",
     (
         Step("Pause the backup jobs and keep all backups: a snapshot from now on is empty."),
         Step("Stop the clients, API servers first."),
@@ -143,8 +143,8 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     ),
     advice_by_subject={CLUSTER.kind: _ALL_DATA_GONE},
     kubernetes="data differ",
-    impact="Clients of this endpoint read an empty database, and their writes never reach the"
-    " cluster. The cluster has one member less.",
+    impact="If clients use this endpoint, they read an empty database, and their writes never"
+    " reach the cluster. The cluster has one member less.",
     runbook=(
         stop(
             "Stop this etcd. Check that its volume is mounted and --data-dir points to it.",
@@ -287,7 +287,7 @@ def identity_changed(window: Window, limits: Limits) -> Iterator[Finding]:
         ),  # etcd does not respond until it has a leader
     ),
     kubernetes="data differ",
-    impact="Clients that use all these endpoints read from and write to different clusters.",
+    impact="If clients use all these endpoints, they read from and write to different clusters.",
     runbook=(
         Step(
             "Compare the cluster ids of the endpoints.",

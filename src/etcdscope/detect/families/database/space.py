@@ -39,7 +39,10 @@ from etcdscope.model.text.formatting import mib, rough_duration
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.timeseries.window import Window
 
-_WRITES_REFUSED = "The whole cluster refuses writes; only reads and deletes work."
+_WRITES_REFUSED = (
+    "Until the alarm is disarmed, the whole cluster refuses writes, and allows only"
+    " reads and deletes."
+)
 # A large write raises NOSPACE somewhat below the quota. A database below this fraction has been
 # defragmented since, or has got a larger quota.
 SHRUNK_QUOTA_RATIO = 0.6
@@ -219,7 +222,7 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     one_incident_per_cluster=True,
     explains=(on_any_subject("quota-forecast", before=UNLIMITED_SECONDS),),
     kubernetes="quota fills up",
-    impact="Writes still work. When the quota is full, the cluster refuses every write.",
+    impact="When the quota is full, the cluster refuses every write.",
     runbook=_SHRINK,
     runbook_variants={UNCOMPACTED: (*_SHRINK, TURN_ON_COMPACTION)},
 )

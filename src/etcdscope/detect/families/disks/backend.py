@@ -69,7 +69,7 @@ def _compacted_recently(window: Window, member: str, over: float) -> bool:
         on_same_subject("link-lossy", within=15),
     ),
     kubernetes="writes are slow",
-    impact="Writes wait for the commit, and so do many reads. The WAL is fast, so fio and the usual"
+    impact="Writes and many reads can wait for the commit. The WAL is fast, so fio and the usual"
     " disk alerts show nothing.",
     runbook=(
         offer_fix(Procedure.MOVE_LEADER_AWAY),

@@ -130,10 +130,10 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
         on_member_or_its_links(*LINKS, "link-slow", within=15),
     ),
     kubernetes="writes are slow",
-    impact="Requests through this member wait for its disk.",
+    impact="Requests through this member can wait for its disk.",
     impact_if={
-        "it leads": "Every write waits for that disk.",
-        "it follows": "Other writes wait only if another member fails too.",
+        "it leads": "While it leads, any write can wait for that disk.",
+        "it follows": "If another member fails, all writes wait for it.",
     },
     runbook=(
         offer_fix(Procedure.MOVE_LEADER_AWAY),
@@ -317,7 +317,8 @@ _CPU_ALTERNATIVE = Alternative("cpu-starved", 0.2, "requests that need no disk a
         on_any_subject("disk-hung", before=UNLIMITED_SECONDS, within=15),
     ),
     kubernetes="writes are slow",
-    impact="Every write waits, since a quorum must save it first. Moving the leader does not help.",
+    impact="Every write can wait, since a quorum must save it first. Moving the leader does not"
+    " help.",
     runbook=(
         Step("Check what these disks share: datastore, SAN, volume quota, hypervisor."),
         Step("Stop any backup, snapshot or scrub that runs on that storage."),

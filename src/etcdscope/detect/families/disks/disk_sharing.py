@@ -73,7 +73,7 @@ class DiskContention(Struct, frozen=True):
         on_member_or_its_links("backend-commit-slow", "wal-fsync-slow", within=15),
     ),
     kubernetes="writes are slow",
-    impact="etcd's writes wait behind those of another process.",
+    impact="etcd's writes can wait behind those of another process.",
     runbook=(
         Step("See which process writes.", "iotop -obn3   # on the host of {member}"),
         Step("Move it to another disk, or limit it (systemd: IOWriteBandwidthMax=)."),

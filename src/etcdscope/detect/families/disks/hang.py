@@ -46,7 +46,7 @@ _NO_FAILOVER_NOTE = "; it leads, and no other member takes over: check their dis
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="writes stop",
-    impact="Reads and writes through this member hang, while its metrics look healthy.",
+    impact="Reads and writes through this member can hang, while its metrics look healthy.",
     impact_if={"the cluster serves": "The cluster tolerates one failure less."},
     runbook=(
         Step(

@@ -22,8 +22,8 @@ _DAYS_AGO = {1: "yesterday", WEEK_DAYS: "last week"}
     hysteresis={"seconds": 0.8, "times_usual": 0.7},
     closes_after=20.0,
     one_incident_per_cluster=True,
-    impact="Writes that wait for this disk take longer than they did, and it has less reserve for"
-    " a burst.",
+    impact="Writes that wait for this disk can take longer than they did, and it has less reserve"
+    " for a burst.",
     runbook=(
         Step("See when it began.", "etcdscope report --data-dir DIR --since 14d -o report.html"),
         Step("Find out what else writes to the disk.", "iotop -obn3   # on the host of {member}"),

@@ -59,8 +59,8 @@ MAX_LEADER_BLOCKED_SECONDS = 5.0
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="The member serves neither reads nor writes until it is done. Clients that use only this"
-    " member wait.",
+    impact="Until it is done, the member serves neither reads nor writes. If clients use only"
+    " this member, they wait.",
     runbook=(
         Step(
             "Next time use this command. It takes one member at a time, and moves leadership away"
@@ -124,7 +124,7 @@ DEFRAG_LOOKBACK_SECONDS = 15.0
     planned=True,
     momentary=True,
     closes_after=1.0,
-    impact="The member served no requests during the defragmentation.",
+    impact="Requests through the member may have waited during the defragmentation.",
 )
 def member_defragmented(window: Window, limits: Limits) -> Iterator[Finding]:
     """Somebody has defragmented a member.
@@ -169,7 +169,7 @@ MIN_SLOW_READ_SECONDS = 0.1
     closes_after=5.0,
     explains=(on_any_subject(*SLOW_REQUESTS, within=15),),
     kubernetes="writes are slow",
-    impact="Latency peaks during every compaction: every five minutes in Kubernetes.",
+    impact="Latency can peak during every compaction: every five minutes in Kubernetes.",
     runbook=(
         restart_each("Upgrade to 3.5.19 or later, where compactions delay requests less."),
         restart_each(

@@ -306,8 +306,8 @@ def _uncounted_resources(window: Window, endpoint: str) -> list[str]:
         "fallback": 0.2,  # share of reads that bypass the cache and go to etcd
     },
     closes_after=35.0,
-    impact="Reads wait for the cache, or bypass it and multiply etcd's load. Controllers act on old"
-    " state.",
+    impact="Reads can wait for the cache, or bypass it and multiply etcd's load. Controllers can"
+    " act on old state.",
     runbook=(
         Step("Check this API server's CPU and memory. Restart it if the lag stays."),
         Step("Check whether etcd's own watchers lag; watchers-slow then reports them."),

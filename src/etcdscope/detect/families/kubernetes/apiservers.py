@@ -109,8 +109,8 @@ _CHECK_THE_PROCESS = (
         on_any_subject("node-not-ready", before=RESTART_GRACE_SECONDS, within=60),
         on_contained_subject("apiserver-writes-failing", "watch-cache-lagging", within=60),
     ),
-    impact="Requests to this API server fail, unless clients can move to another one. While none is"
-    " ready, nothing can be deployed or rescheduled, but running pods go on.",
+    impact="Requests to this API server can fail, unless clients can move to another one. While"
+    " none is ready, nothing can be deployed or rescheduled, but running pods go on.",
     runbook=(
         _ASK_READYZ,
         Step("If it is etcd, look at etcd from a control-plane node.", "sudo etcdscope check"),
@@ -254,8 +254,7 @@ def _unready_status(window: Window, endpoint: str) -> tuple[float, str, bool] | 
     closes_after=35.0,
     one_incident_per_cluster=True,
     explains=(on_any_subject("node-leases-stale", within=60),),
-    impact="Every request through this API server waits at least that long; at 10 s clients give"
-    " up.",
+    impact="Every request through this API server can wait that long; at 10 s clients give up.",
     runbook=(
         Step("Check the CPU and the network of its node, unless etcd itself is as slow."),
         Step("Measure the network from that node to etcd.", "ping -c 20 ETCD; ss -ti dport = 2379"),
@@ -402,8 +401,8 @@ def _describe_etcd_latency(window: Window, wait_seconds: float, etcd_seconds: fl
     closes_after=35.0,
     one_incident_per_cluster=True,
     explains=(on_any_subject("node-leases-stale", "node-not-ready", within=60),),
-    impact="Deployments, status updates and lease renewals through this API server fail."
-    " Controllers retry, so most changes are late, not lost.",
+    impact="Deployments, status updates and lease renewals through this API server can fail."
+    " Controllers retry, so most changes may only be late.",
     runbook=(
         Step(
             "See which codes it returns.",
@@ -473,7 +472,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
     depends_on=(SourceName.APISERVER,),
     limits={"warning": 1.0, "share": 0.1},
     closes_after=35.0,
-    impact="Only events are slow or lost: kubectl describe and alerts on events miss them.",
+    impact="Events can be slow or lost, so that kubectl describe and alerts on events miss them.",
     runbook=(
         Step("Run `etcdscope check` on the etcd that --etcd-servers-overrides names."),
         Step("In an emergency its data may be deleted: events live for only an hour."),

@@ -24,8 +24,8 @@ from etcdscope.model.timeseries.window import Window
         ),
     ),
     explained_by=(on_any_subject("apiserver-unready", before=UNLIMITED_SECONDS),),
-    impact="Nothing can be created or changed, and controllers lose their leases. Reads work, and"
-    " running pods go on.",
+    impact="While writes fail, nothing can be created or changed, and controllers lose their"
+    " leases. Running pods go on.",
     runbook=(
         Step(
             "Read etcd's error in the answer to a write. 'database space exceeded' means that its"

@@ -40,8 +40,8 @@ _CACHE_EFFECTS = on_same_subject(
     "apiserver-view-differs", "watch-cache-lagging", before=60, within=150
 )
 _IMPACT = (
-    "Lists and watches of that resource fail, so its controllers act on old state. After a restart,"
-    " the API server may not become ready."
+    "Lists and watches of that resource can fail, so that its controllers act on old state. After"
+    " a restart, the API server may not become ready."
 )
 _ASK = Step(
     "List the resource through this API server. The error gives the reason.",

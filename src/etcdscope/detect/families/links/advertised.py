@@ -43,9 +43,9 @@ def urls_to_probe(window: Window, endpoint: str) -> tuple[str, ...]:
     opens_after=1.0,
     closes_after=10.0,
     explains=(on_member_or_its_links(*LINKS, before=30),),
-    impact="Clients that discover endpoints from the member list cannot use this member. Clients"
-    " with a fixed list, such as Kubernetes' API servers, are not affected. With an unreachable"
-    " peer URL, the member may lag and cannot receive snapshots.",
+    impact="If clients discover endpoints from the member list, they cannot use this member."
+    " Kubernetes' API servers have a fixed list. With an unreachable peer URL, the member may lag"
+    " and cannot receive snapshots.",
     runbook=(
         Step("Check the advertised URLs.", "etcdctl --endpoints {endpoints} member list"),
         Step("If they are right, check the firewall of {member}.", "iptables -S; nft list ruleset"),

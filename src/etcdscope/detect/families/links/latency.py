@@ -97,8 +97,8 @@ def _applies_promptly(window: Window, member: str) -> bool:
         on_member_or_its_links("apply-lag", "link-lossy", within=15),
     ),
     kubernetes="writes are slow",
-    impact="Writes and most reads over this link take at least one round trip. The leader"
-    " may lose its leadership, because its heartbeats arrive late.",
+    impact="Writes and most reads that cross this link can take no less than one round trip. The"
+    " leader may lose its leadership, because its heartbeats arrive late.",
     runbook=(
         Step("Measure the latency between the hosts.", "ping -c 20 {peer_host}"),
         restart_each(

@@ -118,7 +118,7 @@ REMOVAL_STALL_SECONDS = 5.0
         on_member_or_its_links("apply-lag", "link-one-way", "member-isolated", within=15),
     ),
     kubernetes="one API server",
-    impact="Write latency varies. The follower lags, and may lose its leader.",
+    impact="Write latency can vary. The follower can lag, and may lose its leader.",
     runbook=RUNBOOK,
 )
 def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -42,8 +42,7 @@ MIN_FAILED_STARTS = 3
         on_member_or_its_links("member-down", within=60),
     ),
     kubernetes="no membership changes",
-    impact="Open connections still work. After the next restart or network failure the members"
-    " cannot reconnect.",
+    impact="After the next restart or network failure, the members may be unable to reconnect.",
     runbook=(
         Step("Check name resolution on that host.", "getent hosts {peer_host}"),
         Step(
@@ -107,7 +106,7 @@ def peer_name_unresolvable(window: Window, limits: Limits) -> Iterator[Finding]:
     limits={"info": 10.0, "warning": 60.0},
     closes_after=10.0,
     kubernetes="no membership changes",
-    impact="Clients that still use this endpoint get errors.",
+    impact="If clients still use this endpoint, they get errors.",
     runbook=(
         Step("Stop it, and disable its systemd unit or static pod manifest."),
         Step("Remove it from all clients' endpoint lists."),

@@ -71,7 +71,8 @@ MIN_TRAFFIC_IMBALANCE_RATIO = 1.5
         on_member_or_its_links("apply-lag", "link-lossy", "link-slow", within=15),
     ),
     kubernetes="writes are slow",
-    impact="The members' messages wait behind bulk traffic: writes are slow, and followers lag.",
+    impact="The members' messages wait behind bulk traffic: writes can be slow, and followers can"
+    " lag.",
     runbook=(
         Step("Check the traffic on the link.", "ss -tin '( dport = :2380 or sport = :2380 )'"),
         Step("Postpone backups and bulk writes. Replace only one member at a time."),

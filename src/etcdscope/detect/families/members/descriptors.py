@@ -56,8 +56,8 @@ class DescriptorUsage(Struct, frozen=True):
         on_same_subject("member-down", "member-frozen", "member-unreachable", within=15),
     ),
     kubernetes="one API server",
-    impact="New clients cannot connect; existing connections go on. With none left, etcd cannot"
-    " open its own files and exits within half a minute.",
+    impact="New clients may be unable to connect. With none left, etcd cannot open its own files"
+    " and exits within half a minute.",
     runbook=(
         Step(
             "Count the connections of each client.",

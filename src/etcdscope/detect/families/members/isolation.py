@@ -57,7 +57,7 @@ STEP_DOWN_SECONDS = 6.0
         on_same_subject("apply-lag", within=30),
     ),
     kubernetes="one API server",
-    impact="Writes and most reads through this member fail.",
+    impact="If clients use this member, their writes and most reads fail.",
     impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(
         Step("Test its peer port from another member.", "nc -vz {peer_host} {peer_port}"),
@@ -264,7 +264,6 @@ UNCONFIRMED_SILENCE_SECONDS = 10.0
     explains=(on_same_subject("member-frozen"),),
     kubernetes="one API server",
     impact="etcdscope sees this member only through its peers.",
-    impact_if={"the cluster serves": "The cluster still serves requests."},
     runbook=(
         Step(
             "Test the path from etcdscope's host.", "etcdctl --endpoints {endpoint} endpoint health"

@@ -107,7 +107,7 @@ _REPLACE_MACHINE = alternative(remedy(Procedure.REPLACE_MACHINE, _MACHINE_LOST, 
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="Clients that use only this member fail.",
+    impact="If clients use only this member, they fail.",
     impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(*_START_AGAIN, *_REPLACE),
     runbook_variants={
@@ -329,8 +329,8 @@ _WORDINGS: Final = {
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="Requests through this member hang.",
-    impact_if={"it leads": "Writes stop until another member is elected."},
+    impact="If clients use this member, their requests hang.",
+    impact_if={"it leads": "Writes can stop until another member is elected."},
     runbook=(
         Step(
             "Check whether the process is stopped (state T) or stuck (state D).",

@@ -69,7 +69,7 @@ KILL_TOLERANCE_SECONDS = 8.0
         on_member_or_its_links(*LINKS, within=30),
     ),
     kubernetes="one API server",
-    impact="When memory runs out, the kernel kills etcd. All its clients reconnect at once.",
+    impact="When memory runs out, the kernel kills etcd, and all its clients reconnect at once.",
     impact_if={"the cluster serves": "The cluster then tolerates one failure less."},
     runbook=(
         Step("Check for out-of-memory kills.", "dmesg -T | grep -i 'killed process'"),

@@ -55,8 +55,10 @@ JOIN_SECONDS = 180.0
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="Clients lose their connections to this member.",
-    impact_if={"the cluster serves": "They reconnect to the other members, which have a quorum."},
+    impact="If clients use this member, they lose their connections.",
+    impact_if={
+        "the cluster serves": "They can reconnect to the other members, which have a quorum."
+    },
 )
 def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member is shutting down gracefully, probably for a restart or an upgrade.

@@ -94,7 +94,7 @@ _CONFIRMING_EVIDENCE = frozenset({"cpu_throttled", "cpu_stolen", "agent_cpu_wait
         on_member_or_its_links(*LINKS, "link-slow", within=15),
     ),
     kubernetes="writes are slow",
-    impact="Requests through this member are slow.",
+    impact="Requests through this member can be slow.",
     impact_if={"it leads": "Its heartbeats are late, and it may lose its leadership."},
     runbook=(
         Step(

@@ -53,7 +53,7 @@ LOOP_END_INTERVALS = 3.0
         on_member_or_its_links(*LINKS, within=30),
     ),
     kubernetes="one API server",
-    impact="Each restart disconnects its clients.",
+    impact="When it restarts, its clients are disconnected.",
     impact_if={"the cluster serves": "The cluster tolerates one failure less."},
     runbook=(
         Step(

@@ -46,8 +46,7 @@ PORT_DESCRIPTIONS = {
 # How the client begins its error about its own certificate.
 _OWN_FILE = "etcdscope's certificate "
 _OWN_CERTIFICATE = Advice(
-    "With an expired certificate etcdscope cannot reconnect to etcd, so faults go unreported. etcd"
-    " is not affected, and neither are clients that have another certificate.",
+    "With an expired certificate etcdscope cannot reconnect to etcd, so faults go unreported.",
     (
         Step("Issue a new client certificate and key from the authority that etcd trusts."),
         Step(
@@ -139,7 +138,7 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
     ),
     advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
-    impact="Open connections go on. New ones fail, so the next restart isolates the member.",
+    impact="New connections can fail, so the next restart isolates the member.",
     runbook=(RENEW_CERTIFICATES, RESTART_AFTER_RENEWAL),
 )
 def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -270,7 +269,7 @@ def _describe_owner(window: Window, member: str, port: str) -> str:
         on_member_or_its_links(*LINKS),
     ),
     kubernetes="certificates",
-    impact="Connections of clients or peers to this member fail, at the latest when they"
+    impact="Connections of clients or peers to this member can fail, at the latest when they"
     " reconnect.",
     runbook=(
         Step(

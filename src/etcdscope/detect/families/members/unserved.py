@@ -1,6 +1,7 @@
 """Reports what clients get, for as long as no other finding says why."""
 
 from collections.abc import Iterator
+from math import inf
 
 from etcdscope.detect.causality import (
     KUBERNETES,
@@ -27,13 +28,15 @@ from etcdscope.detect.status.wording import (
     describe,
 )
 from etcdscope.detect.traits import Trait
+from etcdscope.model.disruption import KUBERNETES_API, Witness
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import LINEARIZABLE_OK, Unit
+from etcdscope.model.signal import LINEARIZABLE_OK, PROPOSALS_PENDING, Unit
 from etcdscope.model.timeseries.window import Window
 
 # Followers campaign after one to two election timeouts, and a split vote adds one more.
 ELECTION_TIMEOUTS = 3.0
+_NO_APISERVER_WRITES = "No API server completes writes"
 _CAUSE_UNKNOWN = "the cause is not known yet"
 _STATUS = Step(
     "Compare the members: their leaders, their Raft indexes and their errors.",
@@ -58,7 +61,7 @@ _STATUS = Step(
         on_any_subject(*KUBERNETES, within=60),
     ),
     kubernetes="one API server",
-    impact="Requests through this member stall or fail.",
+    impact="Requests through this member can stall or fail.",
     runbook=(
         _STATUS,
         Step(
@@ -69,7 +72,7 @@ _STATUS = Step(
     ),
     advice_by_subject={
         CLUSTER.kind: Advice(
-            "Writes and most reads stall or fail, whichever member a client uses.",
+            "Writes and most reads can stall or fail, whichever member a client uses.",
             (
                 _STATUS,
                 Step(
@@ -88,7 +91,9 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
              a leader, or if its last two linearizable reads have failed. It serves badly if three
              of its last ten have failed or stalled, and not all in one past event. A read has
              stalled if it took 0.2 s longer than the fastest one, or half a second. Where the
-             members cannot be listed without a login, it counts that no login finishes.
+             members cannot be listed without a login, it counts that no login finishes. It also
+             counts that writes are pending for 5 s while none is applied. If all API servers use
+             only members that do not serve, it is critical.
     Source:  etcdscope's reads; all sources of the status.
     Means:   Clients get timeouts. Faults that overlap, and heavy packet loss, can hide their own
              signs. The incident takes the cause as soon as a detector finds it.
@@ -99,6 +104,7 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
         waited = Evidence("login_seconds", seconds, "s", limits["login"], "Authenticate")
         yield Finding(CLUSTER, Severity.CRITICAL, f"{summary}; {_CAUSE_UNKNOWN}", (waited,))
     if not (failing := failing_voters(window)):
+        yield from _hung_writes(window)
         return
     delay = diagnosis_delay(window)
     election = ELECTION_TIMEOUTS * max(election_timeout(window, m)[0] for m in failing)
@@ -109,8 +115,11 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
         and window.now - one.impaired_since >= limits["failing"] + delay
     ]
     planned = all(status(window, member).condition in PLANNED for member in failing)
-    if window.now - outage_since(window) >= max(limits["outage"], election) + delay and not planned:
+    too_long = inf if planned else max(limits["outage"], election) + delay
+    if window.now - outage_since(window) >= too_long:
         yield _of_cluster(window, Severity.CRITICAL, NO_MEMBER_SERVES)
+    elif _kubernetes_outage_seconds(window) >= too_long:
+        yield _of_cluster(window, Severity.CRITICAL, _NO_APISERVER_WRITES)
     elif lasting and no_member_serves_well(window):
         yield _of_cluster(window, Severity.WARNING, NO_MEMBER_SERVES_WELL)
     else:
@@ -118,6 +127,32 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
             summary = "; ".join((*describe(window, [member]), _CAUSE_UNKNOWN))
             evidence = (_evidence(window, member),)
             yield Finding(Subject.member(member), Severity.WARNING, summary, evidence)
+
+
+def _kubernetes_outage_seconds(window: Window) -> float:
+    """Return for how long all API servers have failed with the members that they use."""
+    ongoing = [one for one in window.persisted.record.ongoing if one.stops_writes]
+    witnesses = {one.witness for one in ongoing if one.affected.kind == "apiserver"}
+    if Witness.MEMBERS not in witnesses or any(one.affected == CLUSTER for one in ongoing):
+        return 0.0
+    return max((one.seconds for one in ongoing if one.affected == KUBERNETES_API), default=0.0)
+
+
+def _hung_writes(window: Window) -> Iterator[Finding]:
+    """Report the members through which writes hang, although reads work."""
+    ongoing = window.persisted.record.ongoing
+    hung = [one for one in ongoing if one.witness is Witness.PENDING]
+    of_all = any(one.is_outage and one.affected == CLUSTER for one in ongoing)
+    for one in hung[:1] if of_all else hung:
+        member, through = one.affected.name, "" if of_all else f" through {one.name}"
+        pending = window.number(member, PROPOSALS_PENDING) or 0.0
+        says = f"and none was applied for {one.seconds:.0f} s"
+        yield Finding(
+            CLUSTER if of_all else one.affected,
+            Severity.CRITICAL if of_all else Severity.WARNING,
+            f"Writes{through} hang, although reads work; {_CAUSE_UNKNOWN}",
+            (window.evidence(member, PROPOSALS_PENDING, pending, says=says),),
+        )
 
 
 def _of_cluster(window: Window, severity: Severity, effect: str) -> Finding:

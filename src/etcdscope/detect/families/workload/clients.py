@@ -3,38 +3,57 @@
 etcd's metrics do not identify the client. Its log does, in the ``remote`` field of "request stats".
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from etcdscope.detect.causality import on_any_subject
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.answers import Failures, failures, named_failures
+from etcdscope.detect.facts.lease_expiry import mass_expiry
 from etcdscope.detect.facts.refusals import (
-    MOST_REQUESTS,
-    failed_share,
     failing_calls,
     failing_calls_evidence,
     failing_calls_summary,
+    likely_error,
     rejected_by_authentication,
     rejected_poll_evidence,
-    scraped_members,
     severity_of_calls,
 )
+from etcdscope.detect.facts.scrapes import scraped_members
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
-from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
+from etcdscope.model.disruption import MOST, Requests
+from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME
 from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
     CLIENT_RECEIVED_BYTES,
     GRPC_ERRORS,
     GRPC_HANDLED,
     PUT_BYTES,
+    Unit,
 )
 from etcdscope.model.timeseries.window import Window
 
 _KV_SERVICE = "etcdserverpb.KV"
 # The default of --max-request-bytes (DefaultMaxRequestBytes in server/embed/config.go).
 DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
-_OLD_TOKENS = "old tokens"
+_OLD_TOKENS, _LOST_LEASES, _OLD_REVISIONS = "old tokens", "lost leases", "old revisions"
+_REGISTER_AGAIN = (
+    Step(
+        "Restart the failing clients, so that they take new leases and write their keys again. etcd"
+        " has deleted the keys of the expired leases."
+    ),
+    Step("Make the clients take a new lease when a renewal or a write says that theirs is gone."),
+)
+_START_AFRESH = (
+    Step(
+        "Restart the failing clients, so that they read the present state and continue from its"
+        " revision."
+    ),
+    Step("If that happens after each compaction, keep more history, or make the clients faster."),
+)
 _LOG_IN_AGAIN = (
     Step(
         "Restart the failing clients, so that they log in again. etcd forgets its simple tokens"
@@ -58,7 +77,7 @@ _AFTER_AUTH_ENABLE = (
     needs=(GRPC_HANDLED,),
     # A client that retries once a second stays below these rates. The etcd-mixin alerts at 5 %.
     limits={
-        "most": MOST_REQUESTS,  # share of all reads and writes above which any code is critical
+        "most": MOST,  # share of one kind of request above which any code counts
         "server_rate": 1.0,
         "server_share": 0.05,
         "impatient": 0.2,  # replaces "server_share" for codes that client timeouts cause
@@ -75,7 +94,7 @@ _AFTER_AUTH_ENABLE = (
     # open.
     momentary=True,
     kubernetes="overload",
-    impact="These requests fail; clients see the named error.",
+    impact="If a retry fails too, the client sees the named error.",
     runbook=(
         Step(
             "See which method returns which code.",
@@ -84,7 +103,11 @@ _AFTER_AUTH_ENABLE = (
         Step("Look up the error.", "etcdscope explain 'the error or the code'"),
         Step('Find the client: etcd\'s log has its address in "request stats".'),
     ),
-    runbook_variants={_OLD_TOKENS: _LOG_IN_AGAIN},
+    runbook_variants={
+        _OLD_TOKENS: _LOG_IN_AGAIN,
+        _LOST_LEASES: _REGISTER_AGAIN,
+        _OLD_REVISIONS: _START_AFRESH,
+    },
 )
 def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
     """Calls fail steadily, and more often than usual.
@@ -94,39 +117,90 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
              errors (Unavailable, Internal, DataLoss, ResourceExhausted) count from 5 %.
              DeadlineExceeded and Unknown count from 20 %, since impatient clients cause them.
              Client errors (InvalidArgument, PermissionDenied, …) count from 20 % as info, and only
-             if there are three times as many as before. Calls that may be etcdscope's own are left
-             out. It is critical if over half of all reads and writes fail, with any of these codes.
-    Source:  grpc_server_handled_total, grpc_server_started_total.
-    Means:   etcd refuses clients; the summary explains the code in etcd's words. Canceled, NotFound
-             and OutOfRange are normal traffic, and so are all errors of streams (Watch,
-             LeaseKeepAlive), because etcd 3.4 and 3.5 also count streams that merely ended. A cause
-             such as a missing leader, a full quota or a slow disk takes this finding into its
-             incident. If authentication rejects most requests, the summary says so.
+             if there are three times as many as before. Each kind of request is also
+             judged by itself, however quiet the cluster is: ten failures in seven seconds or more
+             count if they are over half of their kind. That is critical for reads or writes, and
+             a warning for logins, new leases and watches. Here NotFound and OutOfRange count too.
+             etcdscope's own calls never count, and neither do fewer than ten denied reads a second
+             through a member, which health checks without a role cause.
+    Source:  grpc_server_handled_total, grpc_server_started_total; for watches, the messages on
+             their streams.
+    Means:   etcd refuses clients; the summary explains the code in etcd's words. Canceled is normal
+             traffic, and so are all errors of streams (Watch, LeaseKeepAlive), because etcd 3.4 and
+             3.5 also count streams that merely ended. A cause such as a missing leader, a full
+             quota or a slow disk takes this finding into its incident. If authentication rejects
+             most requests, or their leases have expired, the summary says so.
     Next:    etcdscope does not see calls that still hang, and messages over 2 MiB, which gRPC
              refuses before it counts them.
     """
     failing = [calls for m in scraped_members(window) for calls in failing_calls(window, m)]
-    share = failed_share(window, failing)
     severities = {c: s for c in failing if (s := severity_of_calls(window, limits, c))}
-    if share > limits["most"]:
-        severities = dict.fromkeys(failing, Severity.CRITICAL)
+    worst = sorted(severities, key=lambda calls: (severities[calls], calls.rate), reverse=True)
     probe_errors = list(rejected_poll_evidence(window, limits))
-    if not severities and not probe_errors:
-        return
-    failures = sorted(severities, key=lambda calls: (severities[calls], calls.rate), reverse=True)
-    summary = failing_calls_summary(window, failures) if failures else probe_errors[0].says
-    rejected = rejected_by_authentication(window, failures[0]) if share > limits["most"] else None
-    summary = rejected or summary
-    has_old_tokens = bool(failures) and failures[0].code.name == "UNAUTHENTICATED"
-    yield Finding(
-        CLUSTER,
-        max([*severities.values(), *(Severity.WARNING for _ in probe_errors)]),
-        f"Most requests fail ({share:.0%}): {summary}" if share > limits["most"] else summary,
-        (*(failing_calls_evidence(window, failure) for failure in failures[:6]), *probe_errors),
-        confidence=0.95 if share > limits["most"] else 0.7,
-        next_test=_AFTER_AUTH_ENABLE if rejected and not has_old_tokens else "",
-        variant=_OLD_TOKENS if has_old_tokens else "",
+    evidence = (*(failing_calls_evidence(window, calls) for calls in worst[:6]), *probe_errors)
+    severity = max([*severities.values(), *(Severity.WARNING for _ in probe_errors)], default=None)
+    if most := [one for one in failures(window) if one.is_lasting and one.share > limits["most"]]:
+        yield _most_fail(window, limits, most, evidence)
+    elif severity:
+        summary = failing_calls_summary(window, worst) if worst else probe_errors[0].says
+        variant = _OLD_TOKENS if worst and worst[0].code.name == "UNAUTHENTICATED" else ""
+        yield Finding(CLUSTER, severity, summary, evidence, confidence=0.7, variant=variant)
+
+
+def _most_fail(
+    window: Window, limits: Limits, most: Sequence[Failures], evidence: tuple[Evidence, ...]
+) -> Finding:
+    """Only reads and writes are critical: clients that have a token or a lease can still work."""
+    of_keys = [one for one in most if one.requests in (Requests.READS, Requests.WRITES)]
+    worst = max(of_keys or most, key=lambda one: one.failed)
+    reason = _reason(window, worst)
+    shares = tuple(
+        Evidence(
+            "failed_share",
+            round(one.share, 3),
+            Unit.RATIO,
+            limits["most"],
+            GRPC_ERRORS.source,
+            says=f"of the {one.requests}; {one.failed:.0f} calls, mostly {one.method} {one.code}",
+        )
+        for one in most
     )
+    return Finding(
+        CLUSTER,
+        Severity.CRITICAL if of_keys else Severity.WARNING,
+        f"Most {named_failures(window, of_keys or most)} fail ({worst.share:.0%}): {reason.text}",
+        (*evidence, *shares),
+        confidence=0.95,
+        next_test=reason.next_test,
+        variant=reason.variant,
+    )
+
+
+class _Reason(NamedTuple):
+    text: str
+    variant: str = ""
+    next_test: str = ""
+
+
+def _reason(window: Window, worst: Failures) -> _Reason:
+    if worst.requests is Requests.WATCHES:
+        text = "etcd cancels them again and again, probably for a compacted revision"
+        return _Reason(text, _OLD_REVISIONS)
+    code = BY_METRIC_NAME[worst.code]
+    if (worst.requests, code.name) == (Requests.WRITES, "NOT_FOUND"):
+        text = 'clients use leases that are gone ("requested lease not found")'
+        if expiry := mass_expiry(window):
+            text += f", after {expiry.leases:.0f} leases expired together"
+        return _Reason(text, _LOST_LEASES)
+    if (worst.requests, code.name) == (Requests.READS, "OUT_OF_RANGE"):
+        text = "clients ask for revisions that are compacted, or do not exist yet"
+        return _Reason(text, _OLD_REVISIONS)
+    if worst.requests is not Requests.LOGINS and (why := rejected_by_authentication(window, code)):
+        if code.name == "UNAUTHENTICATED":
+            return _Reason(why, _OLD_TOKENS)
+        return _Reason(why, next_test=_AFTER_AUTH_ENABLE)
+    error = likely_error(window, code, worst.method)
+    return _Reason(f"{worst.method} calls get {code.metric}{f': {error}' if error else ''}")
 
 
 @detector(
@@ -139,7 +213,7 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
     closes_after=6.0,
     explains=(on_any_subject("errors-rising", within=20),),
     kubernetes="overload",
-    impact="This object can no longer be written, however often its client tries. Others are fine.",
+    impact="This object can no longer be written, however often its client tries.",
     runbook=(
         Step("Find the client: its own log names the object."),
         Step("Shrink the object: prune Helm histories, move data out of ConfigMaps and status."),

@@ -100,8 +100,8 @@ def _lease_count_and_growth(window: Window, member: str) -> tuple[float, float] 
     },
     closes_after=10.0,
     kubernetes="overload",
-    impact="Writes compete with the revocations for some seconds. etcd deletes all keys of these"
-    " leases at once and notifies every watcher.",
+    impact="Writes can compete with the revocations for some seconds. etcd deletes all keys of"
+    " these leases at once and notifies every watcher.",
     runbook=(
         Step("Vary the time to live by 10 % for leases that are granted together."),
         Step("Check whether their clients died, or could not renew because no leader existed."),

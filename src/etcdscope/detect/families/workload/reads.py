@@ -40,7 +40,8 @@ MIN_SCRAPE_COUNT = 3
     closes_after=6.0,
     explains=(on_any_subject("watch-cache-lagging", within=60),),
     kubernetes="reads wait",
-    impact="Their clients act on old state. If a compaction overtakes them, they must list again.",
+    impact="Their clients can act on old state. If a compaction overtakes them, they must list"
+    " again.",
     runbook=(
         Step(
             "See how many watchers are slow, and how many events wait.",

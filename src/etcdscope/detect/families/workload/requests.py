@@ -48,8 +48,8 @@ class LargeReads(Struct, frozen=True):
     closes_after=10.0,
     one_incident_per_cluster=True,
     kubernetes="overload",
-    impact="etcd builds each answer in memory. Other requests wait, and memory grows by a multiple"
-    " of the answer.",
+    impact="etcd builds each answer in memory. Other requests can wait, and memory grows by a"
+    " multiple of the answer.",
     runbook=(
         Step("Find the client by its address. Make it paginate, or watch instead."),
         Step(
@@ -107,8 +107,8 @@ def range_expensive(window: Window, limits: Limits) -> Iterator[Finding]:
     limits={"info": 10.0},
     closes_after=20.0,
     kubernetes="informers relist",
-    impact="These clients must start again: in Kubernetes with a full list (410 Gone), which costs"
-    " more than the watch that it replaces.",
+    impact="These clients may have to start again: in Kubernetes with a full list (410 Gone),"
+    " which costs more than the watch that it replaces.",
     runbook=(
         Step("Find the clients that lag. A longer retention helps only for a while."),
         Step("Compare with the times of compactions.", "etcdscope logs /var/log/etcd.log"),

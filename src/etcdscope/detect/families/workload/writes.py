@@ -49,7 +49,7 @@ def _cluster_call_rate(window: Window, method: str) -> float | None:
     closes_after=6.0,
     explains=(on_any_subject(*SLOW_REQUESTS, "apply-lag", "write-hotspot", within=15),),
     kubernetes="overload",
-    impact="Every other write waits while etcd applies one of them.",
+    impact="Every other write can wait while etcd applies one of them.",
     runbook=(
         Step('Find the client: etcd logs the request with "apply request took too long".'),
         Step("Split the transactions into pieces of up to 100 operations."),
@@ -162,7 +162,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
     opens_after=3.0,
     closes_after=6.0,
     kubernetes="overload",
-    impact="None for other clients yet. Clients retry, and etcd replicates every attempt.",
+    impact="When clients retry, etcd replicates every attempt, which can slow down others.",
     runbook=(
         Step("Make the clients back off with jitter, or let them use separate keys."),
         Step(

@@ -94,7 +94,7 @@ function Head({ incident, service }) {
 
 function endOf(incident) {
   if (incident.merged_into) return "Continues in another incident";
-  const lasted = elapsed(incident.seconds ?? unix(incident.until) - unix(incident.since));
+  const lasted = elapsed(incident.over_after_seconds ?? incident.seconds ?? unix(incident.until) - unix(incident.since));
   return `${(incident.ended_by ?? "recovery") === "recovery" ? "Resolved" : "Closed"} after ${lasted}`;
 }
 

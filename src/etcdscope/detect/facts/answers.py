@@ -1,0 +1,253 @@
+"""The requests of etcd's clients that fail, by etcd's own counts.
+
+``sources/own_calls.py`` has already subtracted the calls that this process really sent. Each kind
+of request is judged by itself, and by counts instead of rates, so that a quiet cluster only takes
+longer.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+
+from etcdscope.detect.facts.liveness import responds
+from etcdscope.detect.facts.scrapes import scraped_members
+from etcdscope.model.disruption import MOST, Requests
+from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME
+from etcdscope.model.signal import (
+    EVENTS_SENT,
+    GRPC_ERRORS,
+    GRPC_STARTED,
+    WATCH_REQUESTS,
+    WATCH_RESPONSES,
+    WATCHERS,
+    Signal,
+)
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS, Measurements
+from etcdscope.model.timeseries.window import Window, cached_per_window
+
+# Retries hide fewer failures than this share. From the second one on, next to nothing succeeds.
+PARTLY_FAILING_SHARE, FAILING_SHARE = 0.05, 0.9
+# Fewer failures than this may be a person who mistypes a command.
+MIN_FAILURES: Final = 10
+LOOKBACK_SECONDS: Final = 110.0
+# Requests are judged in batches of at least so many seconds and calls.
+BATCH_SECONDS, BATCH_CALLS = 3.5, 2
+# Failures are over once the clients have sent nothing for this long, or for three usual pauses.
+SILENCE_SECONDS: Final = 15.0
+# Health checks without a role are denied, and count that as success: `etcdctl endpoint health`,
+# and every other etcdscope. They read less often than this through one member.
+HEALTH_CHECKS_PER_SECOND: Final = 10.0
+# No distribution makes etcd send an idle watcher its progress more often.
+PROGRESS_NOTIFY_SECONDS: Final = 5.0
+WATCH_CANCELLED: Final = "cancelled by etcd"
+
+_KV: Final = "etcdserverpb.KV"
+METHODS: Final[Mapping[Requests, tuple[str, ...]]] = {
+    Requests.WRITES: (f"{_KV}/Put", f"{_KV}/Txn", f"{_KV}/DeleteRange"),
+    Requests.READS: (f"{_KV}/Range", f"{_KV}/RangeStream"),
+    Requests.LOGINS: ("etcdserverpb.Auth/Authenticate",),
+    Requests.LEASE_GRANTS: ("etcdserverpb.Lease/LeaseGrant",),
+}
+_DENIED_READ: Final = f"{_KV}/Range/PermissionDenied"
+_NO_FAILURE: Final = ("OK", "Canceled")
+
+
+class _Step(NamedTuple):
+    """The calls of one kind through one member between two scrapes, and the failures by key."""
+
+    start: float
+    end: float
+    calls: float
+    failed: Mapping[str, float]
+
+
+class Failures(Struct, frozen=True):
+    """Consecutive batches of one kind of request, each with failures.
+
+    ``share``: the lowest in the latest batches. ``key``: the commonest method and code.
+    """
+
+    requests: Requests
+    began: float
+    until: float
+    failed: float
+    share: float
+    key: str
+    is_lasting: bool
+
+    @property
+    def method(self) -> str:
+        return self.key.split("/")[1]
+
+    @property
+    def code(self) -> str:
+        return self.key.rpartition("/")[2]
+
+
+def failure_keys(window: Window, member: str, requests: Requests) -> list[str]:
+    """Return the member's error counters that mean failure for this kind of request.
+
+    NotFound is a failure here, since a missing key is no error: a write gets it for a lost lease.
+    """
+    keys = (key.rpartition("/") for key in window.keys(member, GRPC_ERRORS))
+    return [
+        f"{method}/{code}"
+        for method, _, code in keys
+        if method in METHODS[requests] and code in BY_METRIC_NAME and code not in _NO_FAILURE
+    ]
+
+
+@cached_per_window
+def failures(window: Window) -> tuple[Failures, ...]:
+    """Return the kinds of requests that are failing, also if that has only just begun."""
+    learners = {member.id for member in window.members if member.is_learner}
+    members = [member for member in scraped_members(window) if member not in learners]
+    found = [
+        _run(window, requests, [_call_steps(window, member, requests) for member in members])
+        for requests in METHODS
+        if any(_has_failed(window, member, requests) for member in members)
+    ]
+    if any(_has_watch_requests(window, member) for member in members):
+        found.append(_run(window, Requests.WATCHES, [_watch_steps(window, m) for m in members]))
+    return tuple(filter(None, found))
+
+
+def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
+    """Return whether most requests of some kind have just failed, more than once.
+
+    ``unless_known``: also if requests have ever failed, and there is only one scrape so far.
+    """
+    if unless_known and any(
+        failure_keys(window, member, requests)
+        for member in scraped_members(window)
+        if len(Measurements(window, member).scrape_times) == 1 and responds(window, member)
+        for requests in METHODS
+    ):
+        return True
+    return any(one.share > MOST and one.failed >= BATCH_CALLS for one in failures(window))
+
+
+def named_failures(window: Window, failing: Sequence[Failures]) -> str:
+    """Return "requests" if no other reads or writes work, and otherwise the kinds that fail."""
+    kinds = [one.requests for one in failing]
+    of_keys = (Requests.READS, Requests.WRITES)
+    others = [kind for kind in of_keys if kind not in kinds]
+    others_work = any(
+        Measurements(window, member).increase(GRPC_STARTED, method, over=SILENCE_SECONDS)
+        for member in scraped_members(window)
+        for kind in others
+        for method in METHODS[kind]
+    )
+    return join_with_and(kinds) if others_work or others == [*of_keys] else Requests.ALL.value
+
+
+def _has_failed(window: Window, member: str, requests: Requests) -> bool:
+    increase = Measurements(window, member).increase
+    keys = failure_keys(window, member, requests)
+    return any(increase(GRPC_ERRORS, key, over=LOOKBACK_SECONDS) for key in keys)
+
+
+def _increases(
+    window: Window, member: str, signal: Signal, key: str = ""
+) -> dict[tuple[float, float], float]:
+    steps = Measurements(window, member).steps(signal, key, over=LOOKBACK_SECONDS)
+    return {(step.start, step.end): step.increase for step in steps}
+
+
+def _call_steps(window: Window, member: str, requests: Requests) -> list[_Step]:
+    started = [_increases(window, member, GRPC_STARTED, method) for method in METHODS[requests]]
+    errors = {
+        k: _increases(window, member, GRPC_ERRORS, k)
+        for k in failure_keys(window, member, requests)
+    }
+    result = []
+    for span in sorted({span for series in (*started, *errors.values()) for span in series}):
+        calls = sum(series.get(span, 0.0) for series in started)
+        failed = {key: series[span] for key, series in errors.items() if series.get(span)}
+        if failed.get(_DENIED_READ, 0.0) < HEALTH_CHECKS_PER_SECOND * max(span[1] - span[0], 1.0):
+            calls -= failed.pop(_DENIED_READ, 0.0)
+        # A call that hangs is counted as started long before it is counted as failed.
+        result.append(_Step(*span, max(calls, sum(failed.values())), failed))
+    return result
+
+
+def _has_watch_requests(window: Window, member: str) -> bool:
+    """Return whether there are any responses that a cancelled watch could account for."""
+    increase = Measurements(window, member).increase
+    asked, sent, events = (
+        increase(signal, over=2 * SILENCE_SECONDS) or 0.0
+        for signal in (WATCH_REQUESTS, WATCH_RESPONSES, EVENTS_SENT)
+    )
+    return asked > 0 and sent > asked + events
+
+
+def _watch_steps(window: Window, member: str) -> list[_Step]:
+    """No metric counts cancelled watches, so count the responses that nothing else explains.
+
+    etcd sends one response for each request, at most one for each event, and the progress of idle
+    watchers. A watch that it cancels gets one more. Go's client answers that with a request.
+    """
+    asked, sent, events = (
+        _increases(window, member, signal)
+        for signal in (WATCH_REQUESTS, WATCH_RESPONSES, EVENTS_SENT)
+    )
+    watchers = min(window.numbers(member, WATCHERS, over=LOOKBACK_SECONDS), default=0.0)
+    result = []
+    for span, requests in asked.items():
+        progress = watchers * (span[1] - span[0]) / PROGRESS_NOTIFY_SECONDS
+        unexplained = sent.get(span, 0.0) - requests - events.get(span, 0.0) - progress
+        cancelled = min(max(unexplained, 0.0), requests)
+        failed = {f"etcdserverpb.Watch/Watch/{WATCH_CANCELLED}": cancelled} if cancelled else {}
+        result.append(_Step(*span, max(requests - cancelled, cancelled), failed))
+    return result
+
+
+def _batches(by_member: Sequence[list[_Step]]) -> Iterator[list[_Step]]:
+    """Yield the steps of all members in batches, the newest first. This empties the lists."""
+    while any(by_member):
+        batch: list[_Step] = []
+        while any(by_member) and sum(step.calls for step in batch) < BATCH_CALLS:
+            for steps in filter(None, by_member):
+                newest = steps[-1].end
+                while steps and newest - steps[-1].end < BATCH_SECONDS:
+                    batch.append(steps.pop())
+        yield batch
+
+
+def _share(batch: Sequence[_Step]) -> float:
+    calls = sum(step.calls for step in batch)
+    return sum(sum(step.failed.values()) for step in batch) / calls if calls else 0.0
+
+
+def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -> Failures | None:
+    """Return the failures that reach up to the present without a batch that was fine."""
+    scraped_at = max((steps[-1].end for steps in by_member if steps), default=window.now)
+    run: list[list[_Step]] = []
+    for batch in _batches(by_member):
+        if _share(batch) <= PARTLY_FAILING_SHARE:
+            break
+        run.append(batch)
+    if not (failing := [step for batch in run for step in batch if step.failed]):
+        return None
+    by_key = Counter[str]()
+    for step in failing:
+        by_key.update(step.failed)
+    failed, first = sum(by_key.values()), min(failing, key=lambda step: step.end)
+    until = max(step.end for step in failing)
+    if scraped_at - until > max(SILENCE_SECONDS, 3 * (until - first.start) / failed):
+        return None
+    # The failures of a single step may have been one burst, however long that step was.
+    goes_on = len(run) > 1 and until - first.end >= BATCH_SECONDS
+    is_lasting = goes_on and until - first.start >= SUSTAINED_GROWTH_SECONDS
+    return Failures(
+        requests,
+        began=first.start,
+        until=until,
+        failed=failed,
+        share=min(map(_share, run[:2])),
+        key=by_key.most_common(1)[0][0],
+        is_lasting=is_lasting and failed >= MIN_FAILURES,
+    )

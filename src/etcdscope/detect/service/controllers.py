@@ -1,0 +1,93 @@
+"""The scheduler and the controller manager, which exit if they cannot renew their Lease in time.
+
+A planned restart changes the holder of a Lease too. So a change counts only if the last renewal
+of the former holder falls into a disruption that could have kept it from writing.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers
+from etcdscope.detect.service.members import CLIENT_TIMEOUT_SECONDS
+from etcdscope.model.disruption import (
+    CONTROLLER,
+    KUBERNETES_API,
+    Disruption,
+    Harm,
+    Requests,
+    ServiceRecord,
+    Witness,
+)
+from etcdscope.model.finding import Subject
+from etcdscope.model.signal_kubernetes import KUBE_CONTROLLERS, KUBERNETES
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import ControllerLease
+
+# By default a controller renews its Lease of 15 s every 2 s, and exits after 10 s without success.
+# These are shares of the Lease's duration, since distributions scale all three alike.
+OVERDUE_SHARE, BEFORE_SHARE = 0.4, 0.5
+# A renewal is a read and a write, and each may take 5 s.
+SLOW_ENOUGH_SECONDS: Final = 1.0
+# A kubelet starts a controller again after 10 s or more, which then waits for the Lease to expire.
+SUCCESSOR_SECONDS: Final = 90.0
+LONGEST_WAIT_SECONDS: Final = 600.0
+_FACT_MAX_AGE_SECONDS: Final = 120.0
+
+
+def of_controllers(window: Window, record: ServiceRecord) -> Iterator[Disruption]:
+    """``record``: it already has the present disruptions of the API servers."""
+    point = window.last(KUBERNETES, KUBE_CONTROLLERS, within=_FACT_MAX_AGE_SECONDS)
+    if not (record.disruptions and point and isinstance(point.value, tuple)):
+        return
+    for lease in point.value:
+        if isinstance(lease, ControllerLease):
+            yield from _of_controller(window, record, lease, point.at)
+
+
+def _of_controller(
+    window: Window, record: ServiceRecord, lease: ControllerLease, read_at: float
+) -> Iterator[Disruption]:
+    subject = Subject(CONTROLLER, lease.name)
+    made = partial(Disruption, subject, Requests.LEADERSHIP, witness=Witness.LEASE, name=lease.name)
+    recorded = (
+        one.until
+        for one in record.disruptions
+        if one.ended_a_controller and one.affected == subject
+    )
+    is_new = lease.taken > max(recorded, default=0.0)
+    if is_new and _cause(window, record, lease, lease.left, lease.former_node):
+        yield made(Harm.FAILING, began=lease.left, until=lease.taken)
+        return
+    is_overdue = (
+        read_at - lease.renewed > OVERDUE_SHARE * lease.duration or read_at < window.now - 15.0
+    )
+    if is_overdue and window.now - lease.renewed < LONGEST_WAIT_SECONDS:
+        cause = _cause(window, record, lease, lease.renewed, lease.node)
+        if cause and window.now - cause.until < SUCCESSOR_SECONDS + lease.duration:
+            yield made(Harm.STALLED, began=lease.renewed, until=window.now)
+
+
+def _cause(
+    window: Window, record: ServiceRecord, lease: ControllerLease, renewed: float, node: str
+) -> Disruption | None:
+    """Return the latest disruption that can explain why a renewal was the last one."""
+    nodes = {apiserver_name(window, endpoint) for endpoint in apiservers(window)}
+    causes = [
+        one
+        for one in record.disruptions
+        if one.affected == KUBERNETES_API
+        or (one.affected.kind == "apiserver" and (node not in nodes or one.affected.name == node))
+        if one.began - BEFORE_SHARE * lease.duration <= renewed <= _last_renewal(one, lease)
+    ]
+    return max(causes, key=lambda one: one.until, default=None)
+
+
+def _last_renewal(disruption: Disruption, lease: ControllerLease) -> float:
+    """Return the latest time of a renewal that this disruption can have made the last one."""
+    # A write that hung may land when the disruption ends, with the time at which it was sent.
+    if disruption.stops_writes and disruption.seconds >= CLIENT_TIMEOUT_SECONDS:
+        return min(disruption.until, disruption.began + lease.duration)
+    is_slow = disruption.harm is Harm.SLOW and disruption.latency >= SLOW_ENOUGH_SECONDS
+    hinders = is_slow or disruption.harm in (Harm.PARTLY_FAILING, Harm.STALLED)
+    return disruption.until if hinders else 0.0

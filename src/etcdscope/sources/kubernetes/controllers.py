@@ -1,0 +1,63 @@
+"""Watches the Leases of the scheduler and of the controller manager."""
+
+from collections.abc import Callable
+from typing import Final
+
+from etcdscope.kubernetes import objects
+from etcdscope.kubernetes.client import KubernetesClient
+from etcdscope.kubernetes.reflector import Reflector
+from etcdscope.model.records import replace
+from etcdscope.model.values.kubernetes import KUBE_SYSTEM, ControllerLease
+
+CONTROLLERS: Final = ("kube-scheduler", "kube-controller-manager")
+_LEASES: Final = f"/apis/coordination.k8s.io/v1/namespaces/{KUBE_SYSTEM}/leases"
+_DEFAULT_SECONDS: Final = 15.0
+
+
+class ControllerLeases:
+    """Remembers the last change of each holder. Its owner runs the ``reflectors``.
+
+    Each Lease has a watch of its own, since only then can a role be limited to these two names.
+    """
+
+    def __init__(self, client: KubernetesClient, now: Callable[[], float]) -> None:
+        self._client, self._now = client, now
+        self._holders: dict[str, str] = {}
+        self._leases: dict[str, ControllerLease] = {}
+        self.reflectors = {
+            f"the lease of {name}": Reflector(
+                client,
+                _LEASES,
+                objects.LeaseObject,
+                params={"fieldSelector": f"metadata.name={name}"},
+                on_update=self._take,
+            )
+            for name in CONTROLLERS
+        }
+
+    def leases(self) -> tuple[ControllerLease, ...]:
+        """Return the Leases as they were last seen. A control plane without elections has none."""
+        for reflector in self.reflectors.values():
+            for lease in reflector.items.values():
+                if lease.metadata.name not in self._leases:  # the first list is no update
+                    self._take(lease)
+        return tuple(self._leases[name] for name in CONTROLLERS if name in self._leases)
+
+    def _take(self, lease: objects.LeaseObject, before: objects.LeaseObject | None = None) -> None:
+        name, holder = lease.metadata.name, lease.spec.holder_identity
+        if before and name not in self._leases:
+            self._take(before)
+        if not holder:  # its holder has given it up, and the next one is yet to come
+            return
+        # The identity is the host's name, an underscore, and an id of the process.
+        node, renewed = holder.rpartition("_")[0], self._time(lease.spec.renew_time)
+        duration = lease.spec.lease_duration_seconds or _DEFAULT_SECONDS
+        known = self._leases.get(name) or ControllerLease(name, node, renewed, duration)
+        if self._holders.setdefault(name, holder) != holder:
+            taken = max(self._time(lease.spec.acquire_time), known.renewed)
+            known = replace(known, former_node=known.node, left=known.renewed, taken=taken)
+        self._holders[name] = holder
+        self._leases[name] = replace(known, node=node, renewed=renewed, duration=duration)
+
+    def _time(self, text: str | None) -> float:
+        return min(objects.moment(text) + self._client.clock_ahead, self._now())
