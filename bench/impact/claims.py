@@ -71,7 +71,7 @@ _PATTERNS: Final = (
         Topic.LEADERSHIP,
         (
             rf"(?P<programs>{_CONTROLLER}(?: and {_CONTROLLER})?) lost (?:its|their) leadership"
-            rf"(?: \d+ times)?(?:, and had no successor for (?:up to )?{_LEN})?"
+            rf"(?: \d+ times)?(?:, and (?:was|were) replaced)?"
         ),
     ),
     (

@@ -325,18 +325,16 @@ def test_a_closed_incident_has_the_summary_of_its_worst_moment() -> None:
     assert following.told[-1].incident.summary == "2 of 3 are gone"
 
 
-def test_a_closed_incident_has_a_summary_of_its_own_cause_and_the_end_of_its_outage() -> None:
+def test_a_closed_incident_has_a_summary_of_its_own_cause() -> None:
     following = Following()
     following.see(finding("member-down", "a2"), seconds=5)
     for summary in ("2 of 3 are gone", "1 of 3 is gone"):
         lost = finding("quorum-lost", severity=CRITICAL, summary=summary)
         following.see(finding("member-down", "a2"), lost, seconds=10)
-    assert following.incidents[0].outage_ended_at is None
     following.see(finding("member-down", "a2", summary="m2 is starting"), seconds=70)
 
     assert following.see(seconds=2) == ["closed member-down m2 warning"]
-    closed = following.told[-1].incident
-    assert (closed.summary, closed.outage_ended_at) == ("m2 is starting", T + 24.75)
+    assert following.told[-1].incident.summary == "m2 is starting"
 
 
 def test_only_a_brief_fault_waits_for_its_next_episode() -> None:

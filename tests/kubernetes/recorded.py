@@ -16,6 +16,7 @@ Object = dict[str, Any]
 RECORDED_AT = datetime.fromisoformat("2026-11-22T06:48:46Z").timestamp()
 NODES = "/api/v1/nodes"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+CONTROLLER_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 PODS = "/api/v1/namespaces/kube-system/pods"
 NAMESPACES = "/api/v1/namespaces"
 API_SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
@@ -81,6 +82,7 @@ def _lists() -> dict[str, list[Object]]:
         LEASES: items("leases-kube-node-lease"),
         PODS: items("pods-kube-system"),
         NAMESPACES: items("namespaces"),
+        CONTROLLER_LEASES: [],
         API_SERVICES: [],
         CRON_JOBS: [],
         SLICES: [],

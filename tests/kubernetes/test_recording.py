@@ -405,6 +405,13 @@ async def test_what_is_denied_is_a_blind_spot_and_never_a_fault(
             id="leases",
         ),
         pytest.param(
+            recorded.CONTROLLER_LEASES,
+            _stuck,
+            "",
+            'a Role in kube-system: {apiGroups: ["coordination.k8s.io"], resources: [leases],',
+            id="the controllers' leases",
+        ),
+        pytest.param(
             "/metrics",
             _slow,
             "apiserver-etcd-slow",

@@ -290,7 +290,7 @@ async def test_open_incidents_continue_after_a_restart_of_the_watch() -> None:
         after = one.state.incidents
 
     # Until its cause is found again, it has only the impact that holds in every state.
-    restored = replace(LEADER_DOWN, impact=member_down.impact)
+    restored = replace(LEADER_DOWN, impact=member_down.impact, risk=member_down.impact)
     assert between == (restored,)
     assert after == (restored,)
 

@@ -10,7 +10,7 @@ from tests.simulation.scenario import SCENARIOS
 from tests.sinks.fakes import changed, closed, incident, opened
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.titles.effects import ClusterService
+from etcdscope.diagnose.risks import Redundancy
 from etcdscope.diagnose.titles.wording import title_of
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.records import replace
@@ -52,7 +52,7 @@ def incidents_of(detector):
             impact=one.impact,
             runbook=runbook,
         )
-        yield replace(described, title_parts=title_of(described, ClusterService()))
+        yield replace(described, title_parts=title_of(described, Redundancy()))
 
 
 def chat(event):

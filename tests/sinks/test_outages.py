@@ -75,7 +75,7 @@ def test_an_outage_names_a_member_whose_fault_has_no_incident():
             replace(HEALTHY, level=Level.WARNING),
             (SLOW,),
             "Member m2 was frozen, which is over, but another problem remains",
-            "Still open: Some requests to etcd are slow: the disk of member m3 is slow.",
+            "Still open: Some requests to etcd can be slow: the disk of member m3 is slow.",
         ),
         (
             replace(HEALTHY, level=Level.UNKNOWN),

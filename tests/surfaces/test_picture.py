@@ -1,4 +1,4 @@
-"""The chart that evidence leads to, and the members' service that verdicts show."""
+"""The chart that evidence leads to, and the members' service in history without a record."""
 
 import numpy as np
 import pytest
@@ -12,7 +12,8 @@ from etcdscope.model.vitals import VitalSign
 from etcdscope.surfaces.view import chart_data
 from etcdscope.surfaces.view.cause_chart import cause_chart, listed_charts
 from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan
-from etcdscope.surfaces.view.service import OBSERVED_CHARTS, Period, service_of, service_text
+from etcdscope.surfaces.view.older_service import OBSERVED_CHARTS, service_by_verdicts, service_text
+from etcdscope.surfaces.view.service import Period
 from etcdscope.surfaces.view.timeline import moments
 
 WELL, _ = watched(30)
@@ -96,7 +97,7 @@ def test_a_member_fails_from_the_beginning_of_its_condition():
         verdict(150.0, "well", "well", "well"),
     ]
 
-    service = service_of(verdicts, SPAN, ())
+    service = service_by_verdicts(verdicts, SPAN, ())
 
     assert service[0].periods == (
         Period(100.0, 130.0, "well"),
@@ -113,7 +114,9 @@ def test_a_member_fails_from_the_beginning_of_its_condition():
 def test_under_an_alarm_members_serve_only_reads():
     alarm = (VitalSign("writes", "bad", "etcd has raised NOSPACE"),)
 
-    service = service_of([HEALTHY, verdict(160.0, *["well"] * 3, vital_signs=alarm)], SPAN, ())
+    service = service_by_verdicts(
+        [HEALTHY, verdict(160.0, *["well"] * 3, vital_signs=alarm)], SPAN, ()
+    )
 
     assert service_text(service, (100.0, 200.0)) == "m1, m2 and m3 refused writes for 40 s."
 
@@ -123,7 +126,7 @@ def test_service_is_unknown_while_the_agent_does_not_run():
     samples = np.where((at > 130) & (at <= 180), np.nan, 0.001)
     observed = Drawn(OBSERVED_CHARTS[0], at, (("self", "", samples),), {}, "history")
 
-    service = service_of([HEALTHY], SPAN, [observed])
+    service = service_by_verdicts([HEALTHY], SPAN, [observed])
 
     assert service[0].periods[1] == Period(130.0, 180.0, "unknown")
     assert service_text(service, (100.0, 200.0)) == (
@@ -137,7 +140,7 @@ def test_a_member_that_keeps_failing_has_few_lines():
         verdicts += [verdict(at, "badly", "well", "well"), verdict(at + 5, *["well"] * 3)]
     one = replace(with_evidence(), since=110.0, opened_at=110.0)
 
-    found = moments(one, [], verdicts, service_of(verdicts, SPAN, ()))
+    found = moments(one, [], verdicts, service_by_verdicts(verdicts, SPAN, ()))
 
     assert [(m.at, m.say) for m in found if m.event == "service"] == [
         (110, "m1 began to serve clients slowly or with errors."),

@@ -54,6 +54,7 @@ def _each(rule: Rule, fields: str) -> dict[str, Rule]:
 _SUBJECT_NAMES: Final[Mapping[str, TextRule]] = {
     "member": identifier,
     "link": identifier,
+    "controller": word,
     "namespace": key,
     "resource": key,
     "self": opaque,

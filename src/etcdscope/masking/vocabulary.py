@@ -20,6 +20,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.signal import TABLE
 from etcdscope.model.signal_kubernetes import BACKUPS, KUBERNETES
 from etcdscope.model.source import SourceName
+from etcdscope.model.status import Condition
 from etcdscope.model.values import deletion, logs
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT
 from etcdscope.model.values.keyspace import OTHER, REGISTRY_ENDPOINT
@@ -80,6 +81,7 @@ _GRPC: Final = """
 """
 _KUBERNETES: Final = """
     etcd etcd-readiness kube-apiserver kube-system openshift-etcd control-plane master shutdown
+    kube-scheduler kube-controller-manager
     advertise-address etcd-certfile etcd-servers etcd-servers-overrides
     True False Unknown KubeletReady KubeletNotReady NodeStatusUnknown
     Completed ContainerCreating CrashLoopBackOff Error OOMKilled
@@ -100,7 +102,7 @@ _HOSTS: Final = """
 """
 _ETCDSCOPE: Final = """
     client peer ours open silent unresolved present dropped gone newer same
-    cluster member link endpoint node apiserver namespace resource etcdscope
+    cluster member link endpoint node apiserver namespace resource etcdscope kubernetes controller
     voters added removed index recovery removal threshold
 """
 
@@ -114,7 +116,11 @@ def known_words() -> frozenset[str]:
         {
             *(word for words in listed for word in words.split()),
             *("block device", "bytes written", "data directory", "open files", OTHER),
-            *(one.value for kind in (Failure, KubernetesUse, Role, SourceName) for one in kind),
+            *(
+                one.value
+                for kind in (Condition, Failure, KubernetesUse, Role, SourceName)
+                for one in kind
+            ),
             *(word for one in TABLE.values() for word in (one.name, one.source, one.unit.value)),
             *(word for one in DETECTORS for word in (one.id, *one.limits.values)),
             *(deletion.LAST_REVISION, deletion.COMMON_PREFIX),

@@ -89,14 +89,6 @@ def observed(host, port, all_pods=KUBEADM, keys="", own=None):
             "worker",
             id="a StatefulSet",
         ),
-        pytest.param(
-            observed("db-0.db.other.svc", 2379, (*KUBEADM, SHOP)),
-            "none",
-            "statefulset",
-            "",
-            "",
-            id="in another namespace",
-        ),
     ],
 )
 def test_a_member_gets_only_what_is_its_own(seen, use, platform, pod, node):
@@ -108,6 +100,16 @@ def test_a_member_gets_only_what_is_its_own(seen, use, platform, pod, node):
     assert placeholder_values(seen)["m1"].get("member_node", "") == node
     assert cluster.kubernetes is {"all": True, "unproven": None}.get(use, False)
     assert bool(apiservers(seen)) == bool(nodes(seen)) == (use in ("all", "unproven"))
+
+
+def test_a_pod_of_the_same_name_in_another_namespace_is_not_the_members():
+    seen = observed("db-0.db.other.svc", 2379, (*KUBEADM, SHOP))
+
+    (member,) = cluster_state(seen).members
+
+    assert (kubernetes_use(seen), detect_platform(seen)) == ("none", "statefulset")
+    assert (member.namespace, member.pod, member.node) == ("other", "db-0", "")
+    assert not pods(seen, ETCD)
 
 
 def after_restart(before, **changes):

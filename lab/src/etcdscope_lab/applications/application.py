@@ -36,7 +36,7 @@ class Result:
     error: str
 
 
-class Refused(LabError):
+class RequestRefused(LabError):
     """A request of the application has failed, and is in its log."""
 
 
@@ -142,7 +142,7 @@ class Application:
     ) -> Answer:
         try:
             return await self._post(member, kind, method, fields)
-        except Refused as error:
+        except RequestRefused as error:
             if not self.renews_its_token() or not any(old in str(error) for old in _OLD_TOKEN):
                 raise
         await self.log_in(member)
@@ -173,7 +173,7 @@ class Application:
             problem = f"no response: {error!r}"
         self.note(member, kind, problem)
         if problem:
-            raise Refused(problem)
+            raise RequestRefused(problem)
         return answer
 
     async def _run(self) -> None:
@@ -185,7 +185,7 @@ class Application:
     async def _repeat(self, job: Callable[[LabMember], Awaitable[None]], on: LabMember) -> None:
         while True:
             due = time.monotonic() + 1 / self.rate
-            with suppress(Refused):
+            with suppress(RequestRefused):
                 await job(on)
             await asyncio.sleep(due - time.monotonic())
 

@@ -35,7 +35,7 @@ MIN_FAILURES: Final = 10
 LOOKBACK_SECONDS: Final = 110.0
 # Requests are judged in batches of at least so many seconds and calls.
 BATCH_SECONDS, BATCH_CALLS = 3.5, 2
-# Failures are over once the clients have sent nothing for this long, or for three usual pauses.
+# Failures are over once there was none for this long, even if the clients send nothing else.
 SILENCE_SECONDS: Final = 15.0
 # Health checks without a role are denied, and count that as success: `etcdctl endpoint health`,
 # and every other etcdscope. They read less often than this through one member.
@@ -90,13 +90,14 @@ class Failures(Struct, frozen=True):
 def failure_keys(window: Window, member: str, requests: Requests) -> list[str]:
     """Return the member's error counters that mean failure for this kind of request.
 
-    NotFound is a failure here, since a missing key is no error: a write gets it for a lost lease.
+    A missing key is no error, so a write gets NotFound only for a lease that is gone.
     """
     keys = (key.rpartition("/") for key in window.keys(member, GRPC_ERRORS))
     return [
         f"{method}/{code}"
         for method, _, code in keys
         if method in METHODS[requests] and code in BY_METRIC_NAME and code not in _NO_FAILURE
+        if code != "NotFound" or requests is Requests.WRITES
     ]
 
 
@@ -230,15 +231,18 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
         if _share(batch) <= PARTLY_FAILING_SHARE:
             break
         run.append(batch)
-    if not (failing := [step for batch in run for step in batch if step.failed]):
+    with_failures = (step for batch in run for step in batch if step.failed)
+    failing: list[_Step] = []
+    for step in sorted(with_failures, key=lambda step: -step.end):
+        if (failing[-1].start if failing else scraped_at) - step.end > SILENCE_SECONDS:
+            break
+        failing.append(step)
+    if not failing:
         return None
     by_key = Counter[str]()
     for step in failing:
         by_key.update(step.failed)
-    failed, first = sum(by_key.values()), min(failing, key=lambda step: step.end)
-    until = max(step.end for step in failing)
-    if scraped_at - until > max(SILENCE_SECONDS, 3 * (until - first.start) / failed):
-        return None
+    failed, first, until = sum(by_key.values()), failing[-1], failing[0].end
     # The failures of a single step may have been one burst, however long that step was.
     goes_on = len(run) > 1 and until - first.end >= BATCH_SECONDS
     is_lasting = goes_on and until - first.start >= SUSTAINED_GROWTH_SECONDS

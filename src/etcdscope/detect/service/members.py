@@ -129,7 +129,7 @@ def _of_member(window: Window, member: str) -> "partial[Disruption]":
 def _by_status(window: Window, member: str, record: ServiceRecord) -> Disruption | None:
     one, made = status(window, member), _of_member(window, member)
     if one.service is Service.NOT_AT_ALL:
-        began = min(one.unserved_since, window.now)
+        began = min(one.unserved_since, _last_completion(window, member), window.now)
         refuses = one.condition in _REFUSING or _lacks_voters(window)
         harm = _harm_of_stop(window, began, refuses=refuses)
         reason = "" if one.condition is Condition.SERVING else one.condition.value
@@ -138,6 +138,23 @@ def _by_status(window: Window, member: str, record: ServiceRecord) -> Disruption
         return None
     undecided = _still_undecided(window, record, Subject.member(member))
     return undecided or made(Requests.ALL, Harm.UNOBSERVED, Witness.AGENT, window.now, window.now)
+
+
+def _last_completion(window: Window, member: str) -> float:
+    """Return when a member that responds, but serves no client, last completed anything.
+
+    Its status waits for more proof, and may take a hung disk for a slow one at first.
+    """
+    reads = window.samples(member, LINEARIZABLE_OK, over=30.0)
+    if not reads or (reads[-1].value and status(window, member).condition is not Condition.STALLED):
+        return inf
+    succeeded_at = max((at for at, ok in reads if ok), default=inf)
+    return max(succeeded_at, _applied_unchanged_since(window, member))
+
+
+def _applied_unchanged_since(window: Window, member: str) -> float:
+    at, index = window.columns(member, APPLIED_INDEX).newest
+    return at - window.held_seconds(member, APPLIED_INDEX, index)
 
 
 def _still_undecided(window: Window, record: ServiceRecord, affected: Subject) -> Disruption | None:
@@ -160,7 +177,7 @@ def _lacks_voters(window: Window) -> bool:
 
 
 def _outage(window: Window, record: ServiceRecord) -> Disruption | None:
-    if (since := outage_since(window)) == inf:
+    if outage_since(window) == inf:
         serves = any(status(window, voter.id).completes_requests for voter in window.voters)
         return None if serves else _still_undecided(window, record, CLUSTER)
     refuses = _lacks_voters(window)
@@ -169,7 +186,8 @@ def _outage(window: Window, record: ServiceRecord) -> Disruption | None:
     if window.now - applied_at < _BETWEEN_WRITES_SECONDS:
         slow = Disruption(CLUSTER, Requests.ALL, Harm.SLOW, Witness.MEMBERS, window.now, window.now)
         return replace(slow, latency=READ_TIMEOUT_SECONDS)
-    began = min(max(since, applied_at), window.now)
+    stops = (d for d in record.ongoing if d.affected.kind == "member" and d.blocks_writes)
+    began = min(max((applied_at, *(one.began for one in stops))), window.now)
     harm = _harm_of_stop(window, began, refuses=refuses)
     return Disruption(CLUSTER, Requests.ALL, harm, Witness.STATUS, began, window.now)
 
@@ -216,9 +234,7 @@ def _pending_writes(window: Window, member: str) -> Disruption | None:
             break
         began = at
     applied = window.columns(member, APPLIED_INDEX)
-    index = applied.newest.value
-    unchanged_since = applied.newest.at - window.held_seconds(member, APPLIED_INDEX, index)
-    began = max(began, unchanged_since)
+    began = max(began, _applied_unchanged_since(window, member))
     until = min(applied.newest.at, window.columns(member, PROPOSALS_PENDING).newest.at)
     if not applied or until - began < CLIENT_TIMEOUT_SECONDS:
         return None

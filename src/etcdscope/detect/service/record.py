@@ -35,7 +35,7 @@ PAUSE_SECONDS: Final = 5.0
 # If a stall now seems to have begun so much later, a request has completed in between.
 _NEW_STALL_SECONDS: Final = 2.0
 # These witnesses still show an outage at their first poll after its end.
-_LATE: Final = (Witness.COUNTERS, Witness.DISK, Witness.READINESS)
+_LATE: Final = (Witness.COUNTERS, Witness.DISK, Witness.PENDING, Witness.READINESS)
 _DERIVED: Final = (Witness.STATUS, Witness.MEMBERS, Witness.API_SERVERS)
 
 
@@ -115,7 +115,7 @@ class _Draft:
         )
         if sign.began >= (over_at := max(stops, default=-inf)):
             return sign
-        of_one_step = sign.affected != CLUSTER and sign.witness is not Witness.READINESS
+        of_one_step = sign.affected != CLUSTER and sign.witness in (Witness.COUNTERS, Witness.DISK)
         goes_on = sign.until - over_at >= SUSTAINED_GROWTH_SECONDS + 2 * self._window.interval
         return replace(sign, began=over_at) if goes_on and not of_one_step else None
 

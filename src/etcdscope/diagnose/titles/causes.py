@@ -156,7 +156,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "crd-deleted": (Effect.LOST_DATA, "a custom resource definition was deleted, with its objects"),
     # Clients
     "errors-rising": (Effect.SOME_FAILING, "etcd is answering with errors"),
-    "errors-rising/critical": (Effect.FAILING, "etcd is answering them with errors"),
+    "errors-rising/critical": (Effect.FAILING, "etcd is answering with errors"),
     "errors-rising/old tokens": (
         Effect.FAILING,
         "clients are using tokens that etcd has forgotten",

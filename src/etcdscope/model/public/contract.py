@@ -120,7 +120,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     ``title``: the effect on users and then the cause, in the past tense once it has closed.
     ``outage_since``, ``outage_until``: the latest time in which nothing could be written.
     ``disruptions``: what clients got since the incident began, as far as it was measured.
-    ``over_after_seconds``: from the first symptom until clients were served again.
+    ``over_after_seconds``: from the first symptom until its last disruption ended.
 
     Only the API gives an open incident ``urgency``, whose lower numbers are more urgent, and
     ``closable``, if it is about a past event.
@@ -372,7 +372,9 @@ def _incident_line(
         if incident.outage_began_at and incident.outage_ended_at
         else None,
         disruptions=disruption_objects(incident.disruptions),
-        over_after_seconds=None if until is None else round(lasted(incident, until), 3),
+        over_after_seconds=round(lasted(incident, until), 3)
+        if until and incident.disruptions
+        else None,
         accepted_until=moment(incident.accepted_until) if incident.accepted_until else None,
         evidence=tuple(evidence_object(e, names) for e in incident.evidence),
     )

@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.model.disruption import Harm
 from etcdscope.model.disruption import Disruption, merge
 from etcdscope.model.finding import Severity
 from etcdscope.model.impact import harmful
@@ -43,9 +44,21 @@ def over_at(incident: Incident, now: float) -> float:
 
 
 def _own_disruptions(incident: Incident) -> list[Disruption]:
-    """Leave out those that are much older, such as that of a member that has long been down."""
-    earliest = incident.since - _LINGERING_SECONDS
-    return [one for one in harmful(incident.disruptions) if one.began >= earliest]
+    """Leave out what other faults did meanwhile, as far as its place and its start show that."""
+    subject, earliest = incident.subject, incident.since - _LINGERING_SECONDS
+    own = [
+        one
+        for one in harmful(incident.disruptions)
+        if one.began >= earliest
+        if subject.kind not in ("member", "link")
+        or (one.affected.kind == "member" and subject.touches(one.affected.name))
+        or one.affected.name in incident.failed_together
+        or (one.is_outage and incident.outage_began_at)
+        or one.ended_a_controller
+    ]
+    # A member that has failed may be slow before or afterwards, for another reason.
+    begins_with_stop = any(d.stops_writes and d.began <= incident.opened_at for d in own)
+    return [one for one in own if one.harm is not Harm.SLOW or not begins_with_stop]
 
 
 def with_final_impact(incident: Incident, *later: Incident) -> Incident:

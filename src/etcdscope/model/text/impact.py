@@ -39,12 +39,15 @@ def impact_sentences(
 ) -> list[str]:
     """Return what clients got, the gravest first; nothing if the record holds nothing."""
     found, say = harmful(disruptions), _Speaker(over)
+    of_etcd = [one for one in found if one.affected == CLUSTER and one.share]
+    most_fail = any(one.fails_most for one in of_etcd)
     of_requests = [
         *say.outages(disruptions),
-        *say.errors(one for one in found if one.affected == CLUSTER),
+        *say.errors(of_etcd if most_fail else ()),
         *say.expired_leases(found),
         *say.failing_parts(found),
         *say.slowness(found),
+        *say.errors(() if most_fail else of_etcd),
         *say.errors(one for one in found if one.affected.kind == "apiserver"),
         *say.stalls(found),
     ]
@@ -219,10 +222,8 @@ class _Speaker:
         if lost := [one for one in disruptions if one.ended_a_controller]:
             most = max(sum(d.affected == one.affected for d in lost) for one in lost)
             times = f" {most} times" if most > 1 else ""
-            longest = f"{'up to ' * (len(lost) > 1)}{length(max(one.seconds for one in lost))}"
-            yield capitalized(
-                f"{lost_leadership(lost)}{times}, and had no successor for {longest}."
-            )
+            were = "were" if len({one.affected for one in lost}) > 1 else "was"
+            yield capitalized(f"{lost_leadership(lost)}{times}, and {were} replaced.")
 
     def gaps(self, disruptions: Sequence[Disruption]) -> Iterator[str]:
         if (total := unobserved(disruptions)).seconds >= ALIKE_SECONDS:

@@ -1,6 +1,6 @@
 import pytest
 from tests.detect.windows import ago, window
-from tests.diagnose.test_impact import READY, targets
+from tests.diagnose.test_risks import READY, targets
 
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.families.kubernetes.managed import storage_writes_failing

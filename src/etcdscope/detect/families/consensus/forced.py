@@ -58,8 +58,8 @@ _PROTECT_THE_DATA = (
         ),
     ),
     kubernetes="no margin",
-    impact="The cluster tolerates no failure, and has one copy of its data. Writes that this member"
-    " had not received exist only in the data directories of the former members.",
+    impact="The cluster tolerates no failure, and has one copy of its data. If this member had not"
+    " received some writes, they exist only in the data directories of the former members.",
     runbook=(
         *_PROTECT_THE_DATA,
         remedy(Procedure.ADD_LEARNER, "Add members again, one at a time and as learners."),

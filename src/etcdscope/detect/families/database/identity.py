@@ -75,8 +75,8 @@ _ALL_DATA_GONE = Advice(
     ),
     kubernetes="data differ",
     etcd_impact=_CLIENTS_AHEAD,
-    impact=f"{_CLIENTS_AHEAD} In Kubernetes: API servers, controllers and kubelets act on objects"
-    " that no longer exist.",
+    impact=f"{_CLIENTS_AHEAD} In Kubernetes: API servers, controllers and kubelets can act on"
+    " objects that no longer exist.",
     runbook=(
         Step("Check the data. If it is empty or too old, save nothing: restore another snapshot."),
         Step("Restart all clients with a cache: API servers, controllers, schedulers, kubelets."),

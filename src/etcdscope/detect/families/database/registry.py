@@ -50,7 +50,7 @@ def _count_evidence(
     hysteresis={"keys": 0.9, "share": 0.9, "share_unusual": 0.9, "times_usual": 0.9},
     closes_after=CLOSE_AFTER_SECONDS,
     explains=(on_same_subject("registry-growing", before=UNLIMITED_SECONDS),),
-    impact="Events use up space, writes and watch traffic. Listing them is slow.",
+    impact="Events can use up space, writes and watch traffic. Listing them can be slow.",
     runbook=(
         Step("Find the source.", "kubectl get events -A --sort-by=.lastTimestamp | tail -50"),
         Step("Fix the source: a crash loop, failing probes, a noisy controller."),

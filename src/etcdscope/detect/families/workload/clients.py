@@ -158,7 +158,7 @@ def _most_fail(
         Evidence(
             "failed_share",
             round(one.share, 3),
-            Unit.RATIO,
+            Unit.RATIO.value,
             limits["most"],
             GRPC_ERRORS.source,
             says=f"of the {one.requests}; {one.failed:.0f} calls, mostly {one.method} {one.code}",

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, window
 
-from etcdscope.detect.facts.refusals import requests_may_fail
+from etcdscope.detect.facts.answers import requests_may_fail
 from etcdscope.model.signal import GRPC_ERRORS, GRPC_HANDLED, GRPC_STARTED, METRICS_SECONDS
 
 DENIED_READ = "etcdserverpb.KV/Range/PermissionDenied"

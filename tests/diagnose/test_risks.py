@@ -1,19 +1,20 @@
-"""What an incident means in Kubernetes: said where it is looked at, with what is measured."""
+"""What a cause can do, and the verdict where only API servers are seen."""
 
-from math import inf
+import re
 
+import pytest
 from tests.detect.windows import NOW, Signals, ago, window
 
-from etcdscope.diagnose.impact import kubernetes_impact
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.diagnose.risks import risks
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Level
-from etcdscope.model.reading import Histogram, TargetHealth
+from etcdscope.model.reading import TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     APISERVER_REQUESTS,
-    APISERVER_SECONDS,
     APISERVER_START,
     KUBE_LEASES,
     KUBE_NODES,
@@ -67,36 +68,39 @@ def seen(
     )
 
 
-def finding(cause: str, subject: Subject = CLUSTER) -> Finding:
-    return Finding(subject, Severity.CRITICAL, "x", detector=cause)
+def risks_of(seen: Window, cause: str, subject: Subject = CLUSTER) -> str:
+    detector = next(one for one in DETECTORS if one.id == cause)
+    return risks(seen, detector, Finding(subject, Severity.CRITICAL, "x", detector=cause), ())
 
 
-def test_no_impact_without_kubernetes() -> None:
-    assert kubernetes_impact(window(), finding("quorum-lost")) == ""
-
-
-def test_lost_quorum_has_an_impact_with_measurements() -> None:
-    reported = kubernetes_impact(seen(failing=0.9, quiet=30), finding("quorum-lost"))
-
-    assert "nothing can be deployed" in reported
-    assert "running pods keep running" in reported
-    assert "Measured: 90 % of the writes through n1 fail." in reported
-    assert "Measured: no node lease renewed for 30 s." in reported
-
-
-def test_normal_values_are_reported_as_well() -> None:
-    reported = kubernetes_impact(seen(), finding("wal-fsync-slow", Subject.member("m1")))
-
-    assert "Measured: 42 of 43 nodes renew their leases." in reported
-    assert "writes through" not in reported
+@pytest.mark.parametrize("cause", ["quorum-lost", "quota-exhausted", "data-diverged"])
+def test_kubernetes_is_mentioned_only_where_it_uses_this_etcd(cause) -> None:
+    assert "Kubernetes" not in risks_of(window(), cause)
+    assert risks_of(seen(), cause).count("In Kubernetes") == 1
 
 
 def test_api_server_that_uses_only_this_member_is_named() -> None:
-    reported = kubernetes_impact(seen(), finding("member-down", Subject.member("m1")))
-    other = kubernetes_impact(seen(), finding("member-down", Subject.member("m2")))
+    reported = risks_of(seen(), "member-down", Subject.member("m1"))
+    other = risks_of(seen(), "member-down", Subject.member("m2"))
 
-    assert "API server on n1 fails with this member" in reported
-    assert "fails with this" not in other
+    assert "the API server on n1 can use no other member" in reported
+    assert "n1" not in other
+
+
+ABOUT_CLIENTS = re.compile(r"\b(clients?|requests|reads|writes|watches)\b", re.IGNORECASE)
+CONDITIONAL = re.compile(r"\b(can|cannot|may|if|when|while|until|once|unless)\b", re.IGNORECASE)
+
+
+@pytest.mark.parametrize("detector", DETECTORS, ids=lambda one: one.id)
+def test_what_is_looked_up_about_clients_is_worded_as_a_risk(detector):
+    advice = (one.impact for one in detector.advice_by_subject.values())
+    texts = (detector.impact, detector.etcd_impact, *detector.impact_if.values(), *advice)
+    sentences = [sentence for text in texts for sentence in text.split(". ")]
+
+    assert not [
+        one for one in sentences if ABOUT_CLIENTS.search(one) and not CONDITIONAL.search(one)
+    ]
+    assert not [one for one in sentences if "not affected" in one]
 
 
 # --- the verdict of a managed control plane ------------------------------------------------------
@@ -129,18 +133,3 @@ def test_configured_etcd_that_does_not_answer_stays_unknown() -> None:
     said = verdict(Window(now=NOW, series=base.series, targets=named), ())
 
     assert said.level is Level.UNKNOWN
-
-
-def test_slow_writes_are_not_blamed_on_a_fault_that_refuses_them():
-    def measured(count):
-        return Histogram((1.0, 60.0, inf), (0.0, count, count), 40.0 * count)
-
-    slow = {
-        APISERVER_HEALTH: READY,
-        APISERVER_START: ago((40, 5.0), (1, 5.0)),
-        APISERVER_SECONDS: {"POST": ago((10, measured(0.0)), (1, measured(500.0)))},
-    }
-    after = window({AT: slow}, targets=targets(("kubernetes", KUBERNETES), ("apiserver", AT)))
-
-    assert "(p99)" in kubernetes_impact(after, finding("wal-fsync-slow"))
-    assert "(p99)" not in kubernetes_impact(after, finding("quota-exhausted"))
