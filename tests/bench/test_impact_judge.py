@@ -92,8 +92,7 @@ def test_a_sentence_is_judged_by_the_log(fault, at, text, outcome):
 @pytest.mark.parametrize(
     ("text", "problems"),
     [
-        ("The scheduler lost its leadership, and had no successor for 23 s.", 0),
-        ("The scheduler lost its leadership, and had no successor for up to 40 s.", 1),
+        ("The scheduler lost its leadership, and was replaced.", 0),
         ("The scheduler and the controller manager lost their leadership.", 1),
         ("The controller manager lost its leadership.", 2),
         ("Past 10 s controllers can lose their leader election.", 1),

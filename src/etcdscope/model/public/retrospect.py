@@ -4,8 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from etcdscope.model.disruption import Harm
-from etcdscope.model.disruption import Disruption, merge
+from etcdscope.model.disruption import Disruption, Harm, merge
 from etcdscope.model.finding import Severity
 from etcdscope.model.impact import harmful
 from etcdscope.model.incident import Incident
