@@ -159,6 +159,20 @@ def test_a_check_says_that_it_cannot_time_the_disks_without_writes(writes, is_id
     assert sentence.endswith("so the disks were not timed.") is is_idle
 
 
+@pytest.mark.parametrize(("restarted", "is_noted"), [("m2 m3 m1", True), ("m2 m3", False)])
+def test_a_check_says_that_all_members_have_just_started(restarted, is_noted):
+    turns = (
+        f" {10 + 20 * turn}s {member} killed\n {13 + 20 * turn}s {member} started\n"
+        for turn, member in enumerate(restarted.split())
+    )
+    scenario = parse(f"cluster m1 m2 m3 leader=m1 term=2 writes=50/s\n{''.join(turns)} 120s end\n")
+
+    sentence = check_at(scenario, 90.0).verdict.sentence
+
+    assert sentence.startswith("Healthy")
+    assert ("they may be crashing in turn" in sentence) is is_noted
+
+
 def test_a_single_poll_does_not_wait_and_says_what_it_has_not_examined():
     checked = check_at(named("kubernetes-healthy"), 5.0, observe=0.0)
 

@@ -28,6 +28,7 @@ from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
     MEMBER_LIST,
+    PROCESS_START,
     RAFT_APPLIED,
     RAFT_COMMIT,
     REVISION,
@@ -36,6 +37,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition
+from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
 
@@ -44,6 +46,7 @@ from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
 LOOK_SECONDS: Final = 5.0
 _NOT_EXAMINED: Final = "slow disks, packet loss, CPU shortage and cut links were not examined"
 _IDLE: Final = " Nothing was written meanwhile, so the disks were not timed."
+_RECENT_START_SECONDS, _TOGETHER_SECONDS = 300.0, 10.0
 # The causes that one look may miss, by the seconds of observation that show them.
 NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
     LOOK_SECONDS: ("wal-fsync-slow", "disk-hung", "cpu-starved", "link-lossy"),
@@ -179,12 +182,26 @@ def with_caveat(verdict: Verdict, window: Window, seconds: float) -> Verdict:
     """Return a verdict that says what the look could not show, if it found no fault."""
     if verdict.level is not Level.OK or not verdict.members:
         return verdict
+    verdict = replace(verdict, sentence=verdict.sentence + _recent_starts(window))
     if seconds >= LOOK_SECONDS:
         return replace(verdict, sentence=verdict.sentence + _IDLE * _wrote_nothing(window))
     when = f"in {seconds:g} s" if seconds else "in a single poll"
     if (rest := verdict.sentence.removeprefix("Healthy: ")) != verdict.sentence:
         return replace(verdict, sentence=f"No fault found {when}; {_NOT_EXAMINED}. {rest}")
     return replace(verdict, sentence=f"{verdict.sentence} {when.capitalize()}, {_NOT_EXAMINED}.")
+
+
+def _recent_starts(window: Window) -> str:
+    """Members that crash in turn look healthy in between. Those of a new cluster start together."""
+    starts = [window.number(voter.id, PROCESS_START) or 0.0 for voter in window.voters]
+    if not starts or max(starts) - min(starts) < _TOGETHER_SECONDS:
+        return ""
+    if (age := window.now - min(starts)) > _RECENT_START_SECONDS:
+        return ""
+    return (
+        f" Every member has started within the last {elapsed(age)};"
+        " unless you restarted them, they may be crashing in turn."
+    )
 
 
 def _wrote_nothing(window: Window) -> bool:
