@@ -1,5 +1,6 @@
 """What `check` and `watch` print."""
 
+import re
 from datetime import UTC
 
 import pytest
@@ -11,7 +12,8 @@ from tests.surfaces.conftest import Shows
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict
 from etcdscope.model.records import replace
-from etcdscope.surfaces.text import EventPrinter, check
+from etcdscope.surfaces.headline import headline
+from etcdscope.surfaces.text import EventPrinter, about_incident, check
 
 CASES: dict[str, tuple[Verdict, tuple[Incident, ...], tuple[BlindSpot, ...], tuple[str, ...]]] = {
     "healthy": (states.healthy(), (), (), ()),
@@ -184,3 +186,12 @@ def test_watch_gives_the_whole_verdict_if_no_incident_explains_it() -> None:
     printed = EventPrinter(UTC).lines([states.event(EventKind.VERDICT, states.AT, verdict=verdict)])
 
     assert printed[-1].plain.endswith(verdict.sentence)
+
+
+def test_an_outage_is_not_dated_from_the_warning_before_it():
+    outage = replace(states.QUORUM_LOST, since=states.AT - 3600, outage_began_at=states.AT - 40)
+    over = replace(outage, outage_ended_at=states.AT - 5)
+
+    assert "outage for 40 s" in headline(states.quorum_lost(), [outage], states.AT, 100)[-1].plain
+    assert re.search(r"outage since \S+ UTC \(40 s\)", about_incident(outage, states.AT, UTC).plain)
+    assert "outage" not in about_incident(over, states.AT, UTC).plain

@@ -37,6 +37,8 @@ def check_lines(check: CheckObject) -> Iterator[str]:
 def incident_line(incident: IncidentLine) -> str:
     end = f"until {incident.until}" if incident.until else "open"
     state = f"{incident.severity}, since {incident.since}, {end}"
+    if incident.outage_since:
+        state += f", outage from {incident.outage_since} until {incident.outage_until or 'now'}"
     if incident.accepted:
         state += f", accepted: {incident.accepted}"
     return f"Incident {incident.incident} [{state}] {incident.summary}"

@@ -7,7 +7,7 @@ from rich.text import Text
 
 from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.model.incident import Incident, Level, Verdict, needing_attention
-from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.public.retrospect import lasted, present_outage_since
 from etcdscope.model.text.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.lines import fold, line
@@ -53,7 +53,9 @@ def headline(verdict: Verdict, incidents: Sequence[Incident], now: float, width:
     meta = [margin_and_quorum(verdict)] if verdict.voters else []
     if found := needing_attention(incidents):
         first = headline_incident(found)
-        meta = [certainty(first.confidence), duration_of(first, now), *meta]
+        outage = present_outage_since(first)
+        length = f"outage for {elapsed(now - outage)}" if outage else duration_of(first, now)
+        meta = [certainty(first.confidence), length, *meta]
     return [*lines, cut(Text(f"   {' · '.join(meta)}", style=DIM), width)]
 
 

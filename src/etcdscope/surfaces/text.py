@@ -20,7 +20,7 @@ from etcdscope.model.incident import (
     Verdict,
     needing_attention,
 )
-from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.public.retrospect import lasted, present_outage_since
 from etcdscope.model.runbook import AlternativeSteps, outline
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import (
@@ -168,10 +168,12 @@ def about_incident(
 ) -> Text:
     """Return confidence, cause and start. A start after ``began`` is only our first look at it."""
     words = [certainty(incident.confidence), cause_label(incident)]
-    if began is None or incident.since < began:
-        seconds = lasted(incident, at)
+    outage = present_outage_since(incident)
+    since, seconds = (outage, at - outage) if outage else (incident.since, lasted(incident, at))
+    if began is None or since < began:
         ago = f" ({elapsed(seconds)})" if seconds >= 1.0 else ""
-        words.append(f"since {clock(incident.since, zone)} {zone_name(incident.since, zone)}{ago}")
+        what = "outage since" if outage else "since"
+        words.append(f"{what} {clock(since, zone)} {zone_name(since, zone)}{ago}")
     if incident.accepted:
         words.append(acceptance_note(incident))
     return Text(" · ".join(words), style=DIM)

@@ -42,6 +42,11 @@ def over_at(incident: Incident, now: float) -> float:
     return min(last, end) if seen_at - last <= _LINGERING_SECONDS else end
 
 
+def present_outage_since(incident: Incident) -> float | None:
+    """Return the start of its outage if that goes on. The incident may be much older."""
+    return None if incident.outage_ended_at or not incident.open else incident.outage_began_at
+
+
 def _own_disruptions(incident: Incident) -> list[Disruption]:
     """Leave out what other faults did meanwhile, as far as its place and its start show that."""
     subject, earliest = incident.subject, incident.since - _LINGERING_SECONDS

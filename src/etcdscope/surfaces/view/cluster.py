@@ -18,6 +18,7 @@ from etcdscope.model.public.contract import (
     data_agreed,
 )
 from etcdscope.model.public.reshaping import reshape
+from etcdscope.model.public.retrospect import present_outage_since
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,
@@ -154,9 +155,7 @@ class ClusterPresenter:
             "cluster_id": (verdict.cluster if verdict else "") or window.persisted.home or None,
             "level": verdict.level.value if verdict and not trouble else "unknown",
             "headline": trouble or (verdict.sentence if verdict else "No data yet."),
-            "headline_incident": (
-                reshape(HeadlineIncidentObject, headline_incident(serious)) if serious else None
-            ),
+            "headline_incident": _headline_object(headline_incident(serious)) if serious else None,
             "margin": verdict.margin if verdict and not trouble else None,
             "voters": verdict.voters if verdict else 0,
             "quorum": verdict.quorum if verdict else 0,
@@ -293,3 +292,7 @@ def quorum_say(verdict: Verdict | None) -> str:
         # A cut link lowers the margin too, so it does not give the number of healthy voters.
         return f"Quorum: {verdict.quorum} of {verdict.voters} voters. Tolerates {more}."
     return f"Quorum: {healthy}, {verdict.quorum} needed. Tolerates {more}."
+
+
+def _headline_object(incident: Incident) -> HeadlineIncidentObject:
+    return reshape(HeadlineIncidentObject, incident, outage_since=present_outage_since(incident))

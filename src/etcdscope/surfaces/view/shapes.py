@@ -100,11 +100,15 @@ class TrafficObject(Struct, frozen=True, kw_only=True):
 
 
 class HeadlineIncidentObject(Struct, frozen=True, kw_only=True):
-    """The warning or critical incident of the headline."""
+    """The warning or critical incident of the headline.
+
+    ``outage_since``: the start of its outage, while that goes on.
+    """
 
     id: str
     cause: str
     since: float
+    outage_since: float | None = None
 
 
 class ClusterFields(Struct, frozen=True, kw_only=True):

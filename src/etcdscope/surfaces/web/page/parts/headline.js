@@ -45,11 +45,12 @@ export function Announced({ text, news, silent }) {
 
 function About({ incident, cluster, at }) {
   const to = (part) => link(["c", cluster, "incident", incident.incident], { show: part, at });
-  const since = unix(incident.since);
+  const outage = !incident.outage_until && incident.outage_since;
+  const since = unix(outage || incident.since);
   return html`<div class="headline-about">
     <p class="headline-facts">
       <${Num} text=${certainty(incident.confidence)} what="confidence" source=${`ranking of causes: ${share(incident.confidence)}`} />
-      <span>since <span class="tnum">${when(since)}</span> <${Since} since=${since} at=${at} /></span>
+      <span>${outage ? "outage since" : "since"} <span class="tnum">${when(since)}</span> <${Since} since=${since} at=${at} /></span>
       <a class="cause" href=${to("")}>${incident.cause}</a>
     </p>
     ${incident.impact && html`<p class="headline-impact">${prose(incident.impact)}</p>`}

@@ -33,7 +33,7 @@ const IncidentRow = memo(({ incident, cluster, at, silenced, owner }) => {
       <span class="tnum inc-at">${when(since)}</span>
       <span class="inc-say">${owner && html`<b class="inc-owner">${owner}</b> `}${prose(incident.summary)}</span>
       <span class="inc-cause">${incident.cause}<span class="faint"> · ${subject(incident.subject)}</span></span>
-      <span class="inc-state tnum">${over ? `${incident.severity === "info" ? ending : `was ${incident.severity}, ${ending}`} after ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : incident.accepted ? `${incident.severity}, accepted` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
+      <span class="inc-state tnum">${over ? `${incident.severity === "info" ? ending : `was ${incident.severity}, ${ending}`} after ${elapsed(incident.over_after_seconds ?? incident.seconds ?? unix(incident.until) - since)}` : incident.accepted ? `${incident.severity}, accepted` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
     </a>
   </li>`;
 });

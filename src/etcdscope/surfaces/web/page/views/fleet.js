@@ -123,7 +123,7 @@ function Together({ clusters, silence }) {
   const { cause } = first.headline_incident;
   const silenced = clusters.filter(silence).length;
   const shared = inCommon(clusters);
-  const facts = [`since ${when(Math.min(...clusters.map((one) => one.headline_incident.since)))}`, shared && `In common: ${shared}`, silenced > 0 && `${silenced} silenced`];
+  const facts = [`since ${when(Math.min(...clusters.map((one) => one.headline_incident.outage_since ?? one.headline_incident.since)))}`, shared && `In common: ${shared}`, silenced > 0 && `${silenced} silenced`];
   return html`<li class="together" data-cause=${cause}>
     <${Level} level=${first.level} size=${18} />
     <div>
@@ -166,7 +166,7 @@ const Row = memo(({ cluster, silenced }) => {
     <a class="row-link row-name" href=${link(["c", cluster.key])}>${cluster.name ?? cluster.key}</a>
     <div class="row-verdict">
       <p class="row-say">${prose(cluster.headline)}</p>
-      ${cluster.headline_incident && html`<p class="row-since faint tnum">since ${when(cluster.headline_incident.since)}${silenced && html`<i class="plan">silenced</i>`}</p>`}
+      ${cluster.headline_incident && html`<p class="row-since faint tnum">since ${when(cluster.headline_incident.outage_since ?? cluster.headline_incident.since)}${silenced && html`<i class="plan">silenced</i>`}</p>`}
     </div>
     <${Pips} cluster=${cluster} small />
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
