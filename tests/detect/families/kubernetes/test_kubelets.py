@@ -82,21 +82,22 @@ def test_leases_that_stop(expected: Case, finds: list[tuple[str, str]]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("state", "said"),
+    ("state", "asked", "said"),
     [
-        (Health(True), "the kubelets stopped"),
-        (Health(False, ("etcd",)), "the control plane stalls"),
-        (None, "as far as etcdscope sees"),
+        (Health(True), "same", "the kubelets stopped"),
+        (Health(True), "no answer", None),  # only the server that etcdscope uses may have failed
+        (Health(False, ("etcd",)), "no answer", "the control plane stalls"),
+        (None, "no answer", "as far as etcdscope sees"),
     ],
 )
-def test_writes_from_before_the_stall_blame_no_kubelet(state: Health | None, said: str) -> None:
+def test_writes_from_before_the_stall_blame_no_kubelet(state, asked, said) -> None:
     before = writes(a=(0, 0, 0))
-    stall = Case(quiet=25, asked="no answer").window()
+    stall = Case(quiet=25, asked=asked).window()
     health = window({at("a"): {APISERVER_HEALTH: state}}).series if state else {}
 
-    (one,) = node_leases_stale(replace(before, series={**before.series, **stall.series, **health}))
+    found = node_leases_stale(replace(before, series={**before.series, **stall.series, **health}))
 
-    assert said in one.summary
+    assert [said in one.summary for one in found] == ([True] if said else [])
 
 
 def test_many_that_count_as_ready_are_named_up_to_ten() -> None:

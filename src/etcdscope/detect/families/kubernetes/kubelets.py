@@ -87,11 +87,11 @@ _CHECK_ONE_NODE = (
     advice_by_subject={
         "node": Advice("Its pods stay there, even if the node is dead.", _CHECK_ONE_NODE),
         CLUSTER.kind: Advice(
-            "Kubernetes is about to mark all nodes NotReady and to evict their pods.",
+            "If this goes on, Kubernetes may mark all nodes NotReady and evict their pods.",
             (Step("Repair the control plane or its network first. Do not drain anything."),),
         ),
     },
-    impact="All nodes: Kubernetes is about to mark them NotReady and to evict their pods, although"
+    impact="All nodes: Kubernetes may mark them NotReady and evict their pods, even if"
     " every kubelet is fine. One node: its pods stay there, even if it is dead.",
     runbook=(
         Step("All nodes: repair the control plane or its network first. Do not drain anything."),
@@ -109,6 +109,7 @@ def node_leases_stale(window: Window, limits: Limits) -> Iterator[Finding]:
              network between them), or all kubelets are cut off: then other writes succeed. If one
              lease is stale while its node is Ready, the node controller is stuck or cannot write.
     Not:     a lagging watch of etcdscope; a lease that it reads directly is then newer.
+             Leases that etcdscope cannot read while some API server is ready.
     """
     leases = kubernetes_fact(window, KUBE_LEASES, Leases)
     if leases is None:
@@ -118,6 +119,8 @@ def node_leases_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     # When the watch delivers no renewals, etcdscope fetches a few leases directly. The result is
     # "same" (they were not renewed), "newer" (the watch is lagging), or an error message.
     direct_read = window.string(KUBERNETES, KUBE_ASKED)
+    if direct_read not in (None, "same", "newer") and any_apiserver_ready(window):
+        return  # only etcdscope's own way may have failed, while the kubelets use another server
     if leases.total >= MIN_CLUSTER_WIDE_NODES and _is_cluster_wide(
         leases, renewal_age, watched_long_enough, direct_read, limits["together"]
     ):

@@ -118,7 +118,7 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
              DeadlineExceeded and Unknown count from 20 %, since impatient clients cause them.
              Client errors (InvalidArgument, PermissionDenied, …) count from 20 % as info, and only
              if there are three times as many as before. Each kind of request is also
-             judged by itself, however quiet the cluster is: ten failures in seven seconds or more
+             checked by itself, however quiet the cluster is: ten failures in seven seconds or more
              count if they are over half of their kind. That is critical for reads or writes, and
              a warning for logins, new leases and watches. Here NotFound and OutOfRange count too.
              etcdscope's own calls never count, and neither do fewer than ten denied reads a second
