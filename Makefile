@@ -17,7 +17,7 @@ NODE_MODULES := tools/javascript/node_modules
 # The programs that the tests run; etcdscope_lab.programs finds or downloads them, and prints their versions.
 QUICK_PROGRAMS := etcd@3.5 etcdctl@3.5
 PROGRAMS := $(QUICK_PROGRAMS) etcd@3.4 etcdctl@3.4 prometheus promtool victoria-metrics alertmanager kubectl
-SLOW_PROGRAMS := $(PROGRAMS) etcd@3.5.16 kube-apiserver@1.34 kube-controller-manager@1.34 helm weed age zstd actionlint
+SLOW_PROGRAMS := $(PROGRAMS) etcd@3.5.16 kube-apiserver@1.34 kube-controller-manager@1.34 kube-scheduler@1.34 helm weed age zstd actionlint
 # Every run has the same hash order and the same examples of Hypothesis. TEST_SEED=17 selects others.
 TEST_SEED ?=
 PYTEST := PYTHONHASHSEED=$(or $(TEST_SEED),0) $(BIN)/python -m pytest -q $(if $(TEST_SEED),--hypothesis-seed=$(TEST_SEED))

@@ -17,7 +17,6 @@ async def judged(plans, folder):
     return [judge(record) for record in records]
 
 
-@pytest.mark.live
 async def test_a_stall_that_ends_the_controllers_is_reported_with_its_length(tmp_path):
     (judgement,) = await judged([named("1:stall:all:16")], tmp_path)
 

@@ -10,7 +10,9 @@ ROOT = Path(__file__).parents[2]
 ETCD = {"3.4", "3.5", "3.5.16"}
 KEPT = {
     **dict.fromkeys(("etcd", "etcdctl", "etcdutl"), ETCD),
-    **dict.fromkeys(("kube-apiserver", "kube-controller-manager"), frozenset({"1.34"})),
+    **dict.fromkeys(
+        ("kube-apiserver", "kube-controller-manager", "kube-scheduler"), frozenset({"1.34"})
+    ),
 }
 # It downloads nothing, and is skipped unless these versions are installed.
 OPTIONAL = "test_newer_etcd.py"
