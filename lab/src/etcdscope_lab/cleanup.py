@@ -139,7 +139,7 @@ def _remove(record: dict[str, Any]) -> None:
         if os.path.ismount(mount):
             umount = shutil.which("umount", path="/usr/bin:/bin:/usr/sbin:/sbin") or "umount"
             subprocess.run([umount, "--lazy", mount], check=False)
-    for cgroup in record["cgroups"]:
+    for cgroup in reversed(record["cgroups"]):  # children first
         _retry(cgroup, os.rmdir)
     for directory in record["directories"]:
         _retry(directory, lambda path: shutil.rmtree(path, ignore_errors=True))

@@ -15,6 +15,7 @@ from etcdscope_lab.faults import (
     identity,
     machine,
     membership,
+    neighbours,
     network,
     process,
     space,
@@ -36,6 +37,7 @@ FAMILIES: Final = (
     applications,
     data,
     host,
+    neighbours,
 )
 FAULTS: Final[Mapping[str, FaultKind]] = {
     kind.name: kind for family in FAMILIES for kind in family.KINDS
