@@ -39,6 +39,7 @@ CHAPTERS = (
             "restarts",
             "process",
             "memory",
+            "memory_sharing",
             "descriptors",
             "clock",
         ),

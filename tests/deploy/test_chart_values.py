@@ -103,7 +103,7 @@ def test_the_policy_opens_the_ports_that_a_cluster_names(settings, ports):
 
     opened = [one["port"] for one in only(objects, "NetworkPolicy")["spec"]["egress"][0]["ports"]]
 
-    assert sorted(opened) == sorted({2379, 2380, 2381, 2383} | ports)
+    assert sorted(opened) == sorted({2379, 2380, 2381, 2383, 10250} | ports)
 
 
 def test_a_node_port_admits_the_readers_by_their_own_address():

@@ -11,6 +11,8 @@ import yaml
 from tests.deploy.objects import CHART, ROOT, chart, is_partner_service, only, pod
 from tests.deploy.test_rendered import CONFIG_SECRET, FULL, PAGE, PLAIN, SHARDS
 
+from etcdscope.sources.kubernetes import list_clients
+
 pytestmark = [pytest.mark.etcd, pytest.mark.slow]
 
 RELEASED = sorted((ROOT / "tests/recorded/charts").glob("*.tgz"))
@@ -33,6 +35,19 @@ def add_http_port_of_talos(objects):
         ports = rule.get("ports", [])
         if metrics in ports and talos not in ports:
             ports.insert(ports.index(metrics) + 1, talos)
+
+
+def add_access_to_culprits(objects):
+    talos, kubelet = ({"port": port, "protocol": "TCP"} for port in (2383, 10250))
+    for one in objects:
+        if one["kind"] == "ClusterRole":
+            metrics = {"apiGroups": [""], "resources": ["nodes/metrics"], "verbs": ["get"]}
+            one["rules"].insert(-1, metrics)
+            one["rules"][-1]["nonResourceURLs"].append(list_clients.PATH)
+        if one["kind"] == "NetworkPolicy":
+            for ports in (rule.get("ports", []) for rule in one["spec"].get("egress", ())):
+                if talos in ports:
+                    ports.insert(ports.index(talos) + 1, kubelet)
 
 
 def move_temporary_files(objects):
@@ -74,6 +89,8 @@ def test_objects_are_unchanged(released, values, tmp_path):
         move_temporary_files(expected)
         if values.get("replicas") == 2:
             connect_the_pair(expected)
+    if version["version"] in ("0.3.0", "0.4.0", "0.5.0", "0.6.0"):
+        add_access_to_culprits(expected)
 
     def upgraded():
         objects = chart(values, source=today).objects

@@ -16,6 +16,9 @@ from tests.kubernetes.stacked import kubernetes
 
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
+from etcdscope.model.usage import LISTS_ENDPOINT
+from etcdscope.sources.kubernetes import kubelet
+from etcdscope.sources.kubernetes.list_clients import ListClientsSource
 from etcdscope.sources.kubernetes.opened import Kubernetes
 
 # So long after the recording no lease is renewed, and one is read by itself.
@@ -79,6 +82,8 @@ async def requests(folder: Path, *, managed: bool) -> list[str]:
                 for at, source in opened.sources().items():
                     if at.startswith(APISERVER_PREFIX):
                         await source.read(at, RECORDED_AT)
+            lists = ListClientsSource(opened.client, lambda: [opened.server])
+            await lists.read(LISTS_ENDPOINT, RECORDED_AT)
             await until(lambda: sum(one.startswith("watch:") for one in api.asked) >= 6)
     return api.asked
 
@@ -90,6 +95,8 @@ async def test_rights_are_those_that_are_used(
     own = await requests(tmp_path_factory.mktemp("own"), managed=False)
     managed = await requests(tmp_path_factory.mktemp("managed"), managed=True)
     used, allowed = needed(own + managed), given()
+    # A kubelet authorizes /metrics/… as this subresource of its node (pkg/kubelet/server/auth.go).
+    used[Right(f"nodes/{kubelet.PATH.split('/')[1]}.", "", "get")] = set()
 
     assert used.keys() == allowed.keys()
     for right, names in allowed.items():
@@ -100,7 +107,7 @@ def test_rights_change_nothing_and_show_no_secret() -> None:
     for right in given():
         assert right.verb in {"get", "list", "watch"}
         assert "*" not in right.what
-        assert right.what not in {"secrets.", "configmaps."}
+        assert right.what not in {"secrets.", "configmaps.", "nodes/proxy."}
 
 
 def test_manual_lists_the_same_rights() -> None:

@@ -104,7 +104,8 @@ def test_each_detector_is_judged_or_named_in_the_blind_spot() -> None:
     (spot,) = (one for one in judged(member()).blind_spots if one.hides)
     of_etcd = {one.id: one for one in DETECTORS if one.family not in AGENT_FAMILIES}
 
-    assert {*spot.hides} == of_etcd.keys() - {one.id for one in scrape_detectors(15.0)}
+    evaluated = {one.id for one in scrape_detectors(15.0)} - {"cpu-starved"}  # that needs cAdvisor
+    assert {*spot.hides} == of_etcd.keys() - evaluated
     assert required_flags(of_etcd["wal-corrupt"]) == "--endpoints and --log"
 
 

@@ -86,6 +86,9 @@ class SimPoller:
     def cluster(self, name: str) -> ScrapedCluster:
         return self._prometheus.targets(name)
 
+    def neighbours(self) -> None:
+        """The simulated Prometheus has no series of cAdvisor."""
+
     async def run(self) -> None:
         """Each cluster reads its own spans."""
 

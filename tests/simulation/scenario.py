@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from etcdscope.model.reading import Histogram, Value
+from etcdscope.model.usage import UNIT, Consumer, ResourceUse, UsageOwner
 
 SEPARATOR = "----"
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
@@ -82,6 +83,8 @@ def amount(text: str) -> float:
 
 def value(text: str) -> Value:
     """Read a number, a word or a histogram: ``3*2500`` is three observations of 2500."""
+    if text.startswith("taken-by:"):
+        return _taken(*text.split(":")[1:])
     count, times, each = text.partition("*")
     if times:
         return Histogram((float("inf"),), (amount(count),), amount(count) * amount(each))
@@ -89,6 +92,13 @@ def value(text: str) -> Value:
         return amount(text)
     except ScenarioError:
         return text
+
+
+def _taken(unit: str, capacity: str, stalls: str) -> ResourceUse:
+    """Return a resource that is used up, nearly all of it by this unit."""
+    whole = amount(capacity)
+    consumer = Consumer(UsageOwner(UNIT, unit), 0.9 * whole)
+    return ResourceUse(whole, whole, consumers=(consumer,), stalls=amount(stalls))
 
 
 def read(path: Path) -> Scenario:

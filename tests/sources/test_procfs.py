@@ -5,7 +5,6 @@ import os
 import socket
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from ipaddress import ip_address
@@ -14,7 +13,6 @@ from threading import Event
 
 import pytest
 from tests.deadline import HANG_S
-from tests.directories import DISK
 from tests.sources.fakes import FakePages, value, values
 
 from etcdscope.model import signal as s
@@ -26,7 +24,6 @@ from etcdscope.sources.procfs.local import LocalProcesses
 from etcdscope.sources.procfs.matches import ProcessMatcher
 from etcdscope.sources.procfs.pressure import stall_seconds
 from etcdscope.sources.procfs.process import read_stat
-from etcdscope.sources.procfs.writers import Writers
 
 Write = Callable[[str, str], None]
 
@@ -475,55 +472,6 @@ def test_member_of_another_machine_is_looked_for_but_seldom(files: Files, write:
     asked = Path(files.proc, "7", "comm")
     asked.unlink()  # what is not looked at again is not missed
     assert seats.find(files, elsewhere, 2379, 1.0) is None
-
-
-# --- writers -----------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def on_disk():
-    with tempfile.TemporaryDirectory(dir=DISK) as directory:
-        yield Path(directory)
-
-
-@pytest.mark.system
-@pytest.mark.parametrize(
-    ("disk_writes", "named"),
-    [
-        pytest.param(1e9, True, id="the disk writes as much"),
-        pytest.param(
-            1e3, False, id="bytes that the disk never saw, as those of a child that exits"
-        ),
-    ],
-)
-@pytest.mark.live
-def test_writers_are_named_only_while_the_disk_is_busy(
-    on_disk: Path, disk_writes: float, named: bool
-) -> None:
-    files, writers = Files(), Writers()
-    name = storage.disk_of(files, on_disk.stat().st_dev)
-    idle = machine.Disk(0.0, 0.0, 0.0, 0.0)
-    code = (
-        "import os,sys\nf=os.open(sys.argv[1],os.O_WRONLY|os.O_CREAT)\n"
-        "while True:\n os.pwrite(f,b'x'*(1<<20),0); os.fsync(f)\n"
-    )
-    argv = [sys.executable, "-I", "-S", "-c", code, str(on_disk / "file")]
-    with subprocess.Popen(argv) as neighbour:
-        try:
-            quiet = tuple(writers.read(files, name, idle, frozenset(), 0.0))
-            still = tuple(writers.read(files, name, idle, frozenset(), 5.0))
-            told: list[Observation] = []
-            for i in range(2, 10):  # a round looks at some of many processes
-                busy = machine.Disk(disk_writes * i, 1e3, 5.0, 5.0 * i)
-                told += writers.read(files, name, busy, frozenset(), 5.0 * i)
-                time.sleep(0.2)
-        finally:
-            neighbour.kill()
-
-    assert (quiet, still) == ((), ())
-    if not name:  # a temporary directory in memory has no disk to share
-        return
-    assert (f"{neighbour.pid}" in {str(o.value).rpartition("/")[2] for o in told}) is named
 
 
 # --- the source --------------------------------------------------------------------------------

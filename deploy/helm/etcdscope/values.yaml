@@ -41,8 +41,9 @@ token:
 # are mounted at /run/etcdscope/etcd/SECRET_NAME. Set to [] if etcd requires no client certificate.
 etcdClientSecrets: [etcdscope-etcd-client]
 
-# Grants the read access that `in-cluster` needs: nodes, leases, static pods, namespaces, CronJobs and
-# APIServices. Not needed if every cluster is configured with endpoints instead.
+# Grants the read access that `in-cluster` needs: nodes, leases, static pods, namespaces, CronJobs, APIServices,
+# the kubelets' metrics and the API servers' requests in progress. Not needed if every
+# cluster is configured with endpoints instead.
 rbac:
   create: true
 

@@ -23,6 +23,7 @@ spec:
         - {port: 2380, protocol: TCP} # peers: to check reachability and certificate expiry
         - {port: 2381, protocol: TCP} # metrics, if they are served on a separate port
         - {port: 2383, protocol: TCP} # metrics and Raft status on Talos
+        - {port: 10250, protocol: TCP} # the kubelets of the members' nodes
     - ports:
         - {port: 443, protocol: TCP} # the API server through its Service
         - {port: 6443, protocol: TCP} # each API server directly

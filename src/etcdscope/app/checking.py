@@ -48,6 +48,7 @@ from etcdscope.detect.families.kubernetes.apiservers import apiserver_unready
 from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.detect.status.cluster import voters_agree
 from etcdscope.detect.status.members import status, statuses
+from etcdscope.diagnose.culprit import members_in_doubt
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
@@ -58,6 +59,7 @@ from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdic
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.records import replace
+from etcdscope.model.signal import NEIGHBOURS_UNSEEN
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
 from etcdscope.model.timeseries.window import Window
@@ -69,6 +71,8 @@ from etcdscope.scheduling.profile import CHECK
 TIMEOUT = 5.0
 # The read of the latest writes ends after 20 s. The steps for a full database depend on it.
 CHANGES_TIMEOUT = 25.0
+# A rate needs two samples, which cAdvisor takes up to 15 s apart, after the fault has been found.
+CULPRIT_TIMEOUT = 35.0
 # Through an API server every answer takes longer, and without etcd it does not reach the pods.
 KUBERNETES_TIMEOUT = 10.0
 # An idle API server writes every 10 s, and is scraped every 5 s until two writes show.
@@ -231,6 +235,7 @@ async def _run_until_sure(
         elapsed = max(passed - min(clock.late() - late, MOST_DELAY), seconds)
         waiting = elapsed < AWAITED_TIMEOUT and awaits(engine.state.window)
         waiting |= elapsed < CHANGES_TIMEOUT and observe != 0 and _awaits_changes(engine.state)
+        waiting |= elapsed < CULPRIT_TIMEOUT and observe != 0 and _awaits_culprit(engine)
         return not waiting and _sure(engine, elapsed, seconds)
 
     running = asyncio.create_task(engine.run())
@@ -247,6 +252,18 @@ async def _run_until_sure(
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
+
+
+def _awaits_culprit(engine: Engine) -> bool:
+    """Return whether a kubelet or an API server is being read, and has shown nothing so far."""
+    state, window = engine.state, engine.state.window
+    if any(finding.shortage for finding in state.judged.findings):
+        return False
+    if any(source is SourceName.NEIGHBOURS for source, _ in engine.unread):
+        return True
+    read = (t.member for t in window.targets.values() if t.source is SourceName.NEIGHBOURS)
+    doubted = members_in_doubt(window, state.judged.findings).intersection(read)
+    return any(not window.string(member, NEIGHBOURS_UNSEEN) for member in doubted)
 
 
 def _awaits_changes(state: State) -> bool:

@@ -89,7 +89,10 @@ class ScrapedOpener:
             return
         cluster = self._poller.cluster(self._name)
         spans = self._poller.spans(cluster)
-        yield ScrapedEngine(cluster, spans, self._start, deliver, self._own, self._profile)
+        neighbours = self._poller.neighbours()
+        yield ScrapedEngine(
+            cluster, spans, self._start, deliver, self._own, self._profile, neighbours
+        )
 
     async def _answers(self, direct: Settings) -> bool:
         """Return whether a member answers. Otherwise the scrapes have to do."""

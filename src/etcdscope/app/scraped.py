@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from etcdscope.app.checking import Checked
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import PrometheusSettings, Settings
-from etcdscope.diagnose.step import State
+from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
-from etcdscope.monitoring.scraped import ScrapedJudge
+from etcdscope.monitoring.scraped import ScrapedJudge, read_neighbours
 from etcdscope.prometheus.client import PrometheusClient
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.sources.baseline import BaselineSource
@@ -26,6 +26,7 @@ from etcdscope.sources.prometheus.clusters import (
 from etcdscope.sources.prometheus.discovery import TargetDiscovery, without_retired
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import Poller
+from etcdscope.sources.prometheus.neighbours import ScrapedNeighbours
 from etcdscope.sources.prometheus.past_hours import scraped_hours
 from etcdscope.sources.prometheus.roster import ClusterRoster
 
@@ -148,6 +149,8 @@ async def _check(
         for _ in judge.judge(span):
             pass
     state, now = judge.state, time()
+    if readings := await read_neighbours(ScrapedNeighbours(client), settings.scraped, state):
+        state, _ = step(state, readings, state.window.now)
     if state.verdict is None:
         lack = "too few scrapes so far" if scraped else "no scrape in the last ten minutes"
         return _unknown(why_never_scraped(settings.scraped) or f"Prometheus has {lack}.")

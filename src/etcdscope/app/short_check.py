@@ -51,7 +51,7 @@ _RECENT_START_SECONDS, _TOGETHER_SECONDS = 300.0, 10.0
 NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
     LOOK_SECONDS: ("wal-fsync-slow", "disk-hung", "cpu-starved", "link-lossy"),
     30.0: (
-        *("backend-commit-slow", "disk-shared", "storage-stalled-together"),
+        *("backend-commit-slow", "disk-shared", "memory-shared", "storage-stalled-together"),
         *("auth-diverged", "errors-rising", "member-unreachable", "proposals-piling"),
         *("read-index-slow", "request-too-large", "watchers-slow"),
     ),

@@ -159,6 +159,7 @@ async def open_engine(
         changed = change_sources(settings, direct, clock, lambda: engine.state) if changes else dict
         if writers:
             changed = quota_changes_source(direct, clock, lambda: engine.state)
+        neighbours = _neighbours(route, lambda: engine.state, keeps_baseline=liveness)
         alarms = _alarms(route, clients, window, stack)
 
         def count_when_needed() -> Mapping[str, Source]:
@@ -187,6 +188,7 @@ async def open_engine(
                 **deletions.when_needed(),
                 **changed(),
                 **alarms(),
+                **neighbours(),
             },
             extra_time=_extra_time(route.access),
         )
@@ -278,6 +280,16 @@ def _of_members(
         ),
         CertificatesSource(access.security, peer, is_new=partial(_is_new, window)),
     )
+
+
+def _neighbours(
+    route: EtcdRoute, state: Callable[[], State], *, keeps_baseline: bool
+) -> Callable[[], Mapping[str, Source]]:
+    if route.kubernetes is None:
+        return dict
+    from etcdscope.app.neighbour_sources import NeighbourSources
+
+    return NeighbourSources(route.kubernetes, state, keeps_baseline=keeps_baseline).when_needed
 
 
 def _alarms(

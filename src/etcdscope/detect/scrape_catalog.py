@@ -23,6 +23,7 @@ from etcdscope.detect.families.members import (
     isolation,
     member,
     planned,
+    process,
     restarts,
     unserved,
     versions,
@@ -159,6 +160,14 @@ def scrape_detectors(interval: float) -> tuple[Detector, ...]:
     hidden = tuple(one.id for one in DETECTORS if required_flags(one))
     return (
         *adjusted,
+        # It finds something only where Prometheus has cAdvisor's series, so it counts as hidden.
+        replace(
+            process.cpu_starved,
+            function=process.starved_on_their_hosts,
+            needs=(),
+            opens_after=0.0,
+            closes_after=interval,
+        ),
         Detector("prometheus-unseen", partial(cluster.scrape_blind_spots, hidden), "scrapes"),
         Detector("prometheus-missing-series", _missing_series, "scrapes"),
     )

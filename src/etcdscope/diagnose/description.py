@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import DISTURBING, UNREACHABLE
+from etcdscope.diagnose.culprit_steps import first_steps, step_values
 from etcdscope.diagnose.impact import can_harm_clients, with_impact
 from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER, WRITTEN_KEY
 from etcdscope.diagnose.placeholders import (
@@ -24,7 +25,7 @@ from etcdscope.model.finding import BlindSpot, Finding, Severity
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
-from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.text.formatting import join_with_and, member_name
 
 _CERTIFICATES = frozenset({"certificate-expired", "certificate-expiring"})
 # Their steps are for the next time, or for the consequences, and do not end the incident.
@@ -74,10 +75,13 @@ def describe_incident(
     detector = detector_of(group.root, catalog).about(root.subject)
     values = subject_values(root.subject, context.blanks)
     values.update(evidence_values(root.evidence))
+    if root.shortage:
+        values.update(step_values(root.shortage, member_name(root.shortage.member, context.names)))
     others = [t.finding for t in group.tracks.values() if t.finding.key != root.key]
     ranking = rank_alternatives(root, others, context.unseen, context.find_test)
     test = ranking.test and replace(ranking.test, run=_command(ranking.test.run, values, context))
-    runbook = detector.runbook_variants.get(root.variant, detector.runbook)
+    runbook = first_steps(root.shortage)
+    runbook += detector.runbook_variants.get(root.variant, detector.runbook)
     runbook += _verification(detector) if runbook else ()
     effects = tuple(sorted({f.detector for f in others}))
     described = replace(

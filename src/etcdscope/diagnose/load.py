@@ -1,4 +1,4 @@
-"""Names the load in findings about growth, the quota, write load and heavy reads."""
+"""Names the load in findings about growth, the quota, writes, reads and scarce resources."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -7,7 +7,9 @@ from typing import Final
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.apiservers import APISERVER_LOOKBACK_SECONDS, request_rate
 from etcdscope.detect.facts.nodes import apiservers
+from etcdscope.detect.facts.shortage import list_shortage
 from etcdscope.detect.observed import observed
+from etcdscope.diagnose.culprit import with_reason, with_shortage
 from etcdscope.diagnose.tracks import Key, Track
 from etcdscope.model.commands.change_wording import (
     UNKNOWN_WRITER,
@@ -16,6 +18,7 @@ from etcdscope.model.commands.change_wording import (
     plural,
 )
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeSummary
+from etcdscope.model.culprit import NEIGHBOUR_EVIDENCE
 from etcdscope.model.finding import Evidence, Finding
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CHANGES, GRPC_STARTED, LOG_EVENT, Signal
@@ -55,9 +58,11 @@ def with_load(
         if finding.detector in WRITE_CAUSES:
             loads = [*_writers(window, tracks.values())]
         elif finding.detector in READ_CAUSES:
+            if shortage := list_shortage(window):
+                finding = with_shortage(finding, shortage)
             loads = [*_logged_reader(window), *_listed_resource(window)]
         else:
-            return finding
+            return with_reason(window, finding)
         return replace(
             finding,
             summary=". ".join((finding.summary, *(sentence for sentence, _ in loads))),
@@ -68,8 +73,9 @@ def with_load(
 
 
 def loudest_writers(evidence: Sequence[Evidence]) -> frozenset[str]:
-    """Return the writer that the evidence blames, if it names one."""
-    return frozenset(str(one.value) for one in evidence if one.signal == LOUDEST_WRITER)
+    """Return the writer or the neighbour that the evidence blames, if it names one."""
+    names = {LOUDEST_WRITER, *NEIGHBOUR_EVIDENCE}
+    return frozenset(str(one.value) for one in evidence if one.signal in names)
 
 
 def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:

@@ -136,6 +136,8 @@ def subject_values(subject: Subject, known: Mapping[str, Mapping[str, str]]) -> 
     if not known.get(subject.name) and subject.kind in ("member", "link", "endpoint"):
         # Commands about one member must not get the addresses of another.
         values = PlaceholderMap({n: v for n, v in values.items() if not _ADDRESS.match(n)})
+    if subject.kind == "endpoint":
+        values.update(_non_empty(**_url_values("client", subject.name)))
     if name := _PLACEHOLDER_BY_KIND.get(subject.kind):
         values[name] = subject.name
     return values

@@ -20,6 +20,7 @@ from etcdscope.diagnose.causes import (
 )
 from etcdscope.model.finding import Finding, Severity, Subject
 from etcdscope.model.records import replace
+from etcdscope.model.usage import HOST
 
 Key = tuple[str, Subject]
 # A track is dropped when its finding has not been seen for this long.
@@ -306,7 +307,9 @@ def _applies(explanation: Explanation, cause: Track, effect: Track, now: float) 
     """Return whether the timing and subjects of two tracks satisfy a row of the causal table."""
     scrape_skew = 2 * cause.interval
     any_age = explanation.any_age_at_first and cause.since <= effect.first_outage_at
-    before = inf if any_age else explanation.before
+    # A kubelet or a Prometheus is asked only after the effect was found, and answers late.
+    is_late = cause.finding.shortage is not None and cause.finding.shortage.use.source != HOST
+    before = inf if any_age or is_late else explanation.before
     escalated_at = effect.last_info_at if effect.finding.severity > Severity.INFO else 0.0
     last = (
         cause.last_non_latent_at

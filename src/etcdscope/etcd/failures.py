@@ -63,8 +63,8 @@ _OUTSIDE_VALIDITY = {
 }
 _MESSAGES = {
     _F.REFUSED: "{where} refuses connections; check whether etcd runs and listens there.",
-    _F.TIMEOUT: "{where} did not answer in time; check whether it is etcd's client port, and its"
-    " load.",
+    _F.TIMEOUT: "{where} did not answer in time; if it accepts connections, it is not etcd's"
+    " client port, or etcd is frozen, overloaded or out of file descriptors.",
     _F.UNREACHABLE: "{where} is unreachable; check the network and its firewalls.",
     _F.CLOSED: "{where} closed the connection without an answer; check whether it is etcd's client"
     " port.",

@@ -117,6 +117,7 @@ class Credentials:
     oidc_user: tuple[Path, str] | None = None
     request_seconds: float | None = None
     kubectl_flags: tuple[str, ...] = ()
+    is_service_account: bool = False
 
     def authority(self) -> str:
         """Return the certificates that sign those of the API servers. Errors: SettingsError."""
@@ -170,6 +171,7 @@ class KubernetesSettings:
     program: str = "etcdscope"
     impersonation: Impersonation = _NOBODY
     request_seconds: float | None = None
+    kubelet_insecure_tls: bool = False
 
     @property
     def kubectl_flags(self) -> tuple[str, ...]:
@@ -248,6 +250,7 @@ def of_service_account(
         ca_file=ca if ca.exists() else None,
         token_file=account / "token",
         context="in-cluster",
+        is_service_account=True,
     )
 
 

@@ -11,7 +11,7 @@ from etcdscope.kubernetes.backup_jobs import saves_etcd
 from etcdscope.kubernetes.distributions import completed, words
 from etcdscope.kubernetes.pod_variables import as_flags, expanded
 from etcdscope.model.knowledge.place import platform_from_node
-from etcdscope.model.text.addresses import without_userinfo
+from etcdscope.model.text.addresses import host_port, is_address, without_userinfo
 from etcdscope.model.values.kubernetes import (
     APISERVER,
     CONTROL_PLANE_NAMESPACES,
@@ -81,10 +81,19 @@ class _NodeInfo(Struct, frozen=True, rename="camel"):
     os_image: str = ""
 
 
+class _KubeletEndpoint(Struct, frozen=True, rename="pascal"):
+    port: int = 0
+
+
+class _DaemonEndpoints(Struct, frozen=True, rename="camel"):
+    kubelet_endpoint: _KubeletEndpoint = _KubeletEndpoint()
+
+
 class _NodeStatus(Struct, frozen=True, rename="camel"):
     conditions: list[_Condition] | None = None
     addresses: list[_Address] | None = None
     node_info: _NodeInfo = _NodeInfo()
+    daemon_endpoints: _DaemonEndpoints = _DaemonEndpoints()
 
 
 class NodeObject(KubernetesObject, frozen=True, kw_only=True):
@@ -293,6 +302,14 @@ def node(item: NodeObject) -> Node:
         next((notes[name] for name in _MEMBER_NAMES if name in notes), ""),
         platform_from_node(status.node_info.kubelet_version, status.node_info.os_image),
     )
+
+
+def kubelet_url(item: NodeObject) -> str:
+    """Return the address that the node's kubelet has reported, or ""."""
+    port = item.status.daemon_endpoints.kubelet_endpoint.port
+    internal = (a.address for a in item.status.addresses or () if a.type == "InternalIP")
+    address = next(filter(is_address, internal), "")
+    return f"https://{host_port(address, port)}" if address and 0 < port < 2**16 else ""
 
 
 def ready(item: NodeObject) -> str:

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from etcdscope.masking import texts
 from etcdscope.masking.pseudonyms import Pseudonyms
 from etcdscope.masking.texts import address, endpoint, identifier, key, opaque, prose, word
-from etcdscope.model import cluster, persisted, signal, signal_kubernetes
+from etcdscope.model import cluster, persisted, signal, signal_kubernetes, usage
 from etcdscope.model.closure import Closure
 from etcdscope.model.commands import changes
 from etcdscope.model.disruption import Disruption
@@ -70,6 +70,7 @@ KEY_RULES: Final[Mapping[str, TextRule]] = {
     **dict.fromkeys(("grpc_service grpc_method", "grpc_service grpc_method grpc_code"), key),
     **dict.fromkeys(("group resource", "resource", "resource group"), key),
     **dict.fromkeys(("rank", "verb code"), texts.labels),
+    "neighbour": opaque,
     **dict.fromkeys(("file", "flow_schema", "partner", "sink", "storage_cluster_id"), opaque),
 }
 
@@ -96,6 +97,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.LOG_EVENT: None,
     signal.LONE_MEMBER_AT: None,
     signal.MEMBER_LIST: None,
+    signal.NEIGHBOURS_UNSEEN: prose,
     signal.PASSWORD_WITHHELD: prose,
     signal.PERSISTED: None,
     signal.PLACE: word,
@@ -106,6 +108,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.RAFT_LEAD: identifier,
     signal.RAFT_STATE: word,
     signal.REGISTRY: None,
+    signal.RESOURCE_USE: None,
     signal.RESUMED: None,
     signal.STATUS_DENIED: word,
     signal.STATUS_ERRORS: texts.status_error,
@@ -177,6 +180,9 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         **_each(opaque, "statefulset claim unit data_dir wal_dir"),
     },
     location.ProcessSetup: {"platform": word, **_each(opaque, "unit data_dir wal_dir")},
+    usage.Consumer: {"target": key},
+    usage.UsageOwner: {"kind": word, "name": opaque, "namespace": key},
+    usage.ResourceUse: {"source": word},
     logs.LogEvent: {
         "prefix": key,
         **_each(word, "kind level operation"),

@@ -13,6 +13,7 @@ from etcdscope.masking.vocabulary import FIXED_ENDPOINTS, PHRASES, TUNING_FLAGS,
 from etcdscope.model.cluster import UNKNOWN_ID_PREFIX
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, CERTIFICATE_PREFIX
 from etcdscope.model.text.addresses import host_port, is_address, is_loopback, is_unspecified
+from etcdscope.model.usage import NEIGHBOURS_PREFIX
 
 _ADDRESS: Final = re.compile(
     r"(?P<scheme>(?:https?|unixs?)://)?(?P<host>\[[^\]]*\]|[^:/]*)"
@@ -30,7 +31,13 @@ _SCHEDULE: Final = re.compile(
     re.IGNORECASE,
 )
 _VERSION: Final = re.compile(r"(v?[13]\.[0-9]{1,2}(?:\.[0-9]{1,3})?)([-+].*)?")
-_ENDPOINT_PREFIXES: Final = (APISERVER_PREFIX, CERTIFICATE_PREFIX, "log:", UNKNOWN_ID_PREFIX)
+_ENDPOINT_PREFIXES: Final = (
+    APISERVER_PREFIX,
+    CERTIFICATE_PREFIX,
+    NEIGHBOURS_PREFIX,
+    "log:",
+    UNKNOWN_ID_PREFIX,
+)
 
 
 def word(names: Pseudonyms, text: str) -> str:

@@ -11,6 +11,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL
 from etcdscope.detect.families.kubernetes.static_pods import PER_NODE_FLAGS
 from etcdscope.etcd.logs.traces import STAGE_EXPLANATIONS
+from etcdscope.model import usage
 from etcdscope.model.cluster import CLIENT_AUTH, SERVER_AUTH, Role
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT, WRITERS_ENDPOINT
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, MEMBER_FAULT_ERRORS
@@ -30,6 +31,7 @@ from etcdscope.sources.raft_status import KEPT_FLAGS, NOTED_FLAGS
 FIXED_ENDPOINTS: Final = frozenset({
     BACKUPS, CHANGES_ENDPOINT, DELAYED, deletion.DELETIONS_ENDPOINT, KUBERNETES, PARTIAL,
     BASELINE_ENDPOINT, REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT, WRITERS_ENDPOINT,
+    usage.LISTS_ENDPOINT,
 })  # fmt: skip
 # Flags whose value is a number, a duration or a switch.
 TUNING_FLAGS: Final = KEPT_FLAGS | {
@@ -98,7 +100,7 @@ _KEYS: Final = """
 """
 _HOSTS: Final = """
     proc node_exporter cgroup host cpu agent_cpu memory pressure data wal db.tmp snap.db broken tmp
-    D I R S T Z t
+    D I R S T Z t disk lists pod unit container program
 """
 _ETCDSCOPE: Final = """
     client peer ours open silent unresolved present dropped gone newer same
@@ -123,6 +125,7 @@ def known_words() -> frozenset[str]:
             ),
             *(word for one in TABLE.values() for word in (one.name, one.source, one.unit.value)),
             *(word for one in DETECTORS for word in (one.id, *one.limits.values)),
+            *(usage.CADVISOR, usage.KUBELET, usage.REQUESTS),
             *(deletion.LAST_REVISION, deletion.COMMON_PREFIX),
             *(deletion.KEYS_LOST, deletion.KEYS_BEFORE, deletion.KEYS_AFTER),
             *(logs.UNKNOWN, logs.SKIPPED, logs.PANIC, logs.TRACE, *messages),

@@ -6,6 +6,8 @@ from typing import Annotated, Self
 
 from msgspec import Meta, Struct, field
 
+from etcdscope.model.culprit import ResourceShortage
+
 Share = Annotated[float, Meta(ge=0, le=1)]
 
 
@@ -131,6 +133,7 @@ class Finding(Struct, frozen=True):
     ``caveat``: why the finding cannot be confirmed at present.
     ``names_others``: the summary already lists the other members that have the same fault.
     ``variant``: selects one of the detector's ``runbook_variants``.
+    ``shortage``: why the member lacks a resource, if that is known.
     """
 
     subject: Subject
@@ -148,6 +151,7 @@ class Finding(Struct, frozen=True):
     caveat: str = ""
     names_others: bool = False
     variant: str = ""
+    shortage: ResourceShortage | None = None
 
     @property
     def text(self) -> str:

@@ -424,8 +424,18 @@ DISK_WRITTEN = _host(BYTES_TOTAL, "disk_written")
 DISK_WRITES = _host(COUNTER, "disk_writes")
 DISK_WRITE_SECONDS = _host(SECONDS_TOTAL, "disk_write_seconds")
 DISK_BUSY = _host(SECONDS_TOTAL, "disk_busy")
+# Only recordings of releases up to 0.6 have these two.
 WRITER = _host(WORD, "writer", by="rank")
 WRITER_RATE = _host(BYTES, "writer_rate", by="rank")
+# The kubelet, a Prometheus and the API servers provide these too (usage.py).
+RESOURCE_USE = _host(FACT, "resource_use", by="of", keep=RETENTION_15M_SECONDS)
+NEIGHBOUR_USE = {
+    "cpu": _host(NUMBER, "neighbour_cores", by="neighbour"),
+    "memory": _host(BYTES, "neighbour_memory", by="neighbour"),
+    "disk": _host(BYTES, "neighbour_writes", by="neighbour"),
+    "lists": _host(NUMBER, "client_lists", by="neighbour"),
+}
+NEIGHBOURS_UNSEEN = declare(SourceName.NEIGHBOURS, FACT, "neighbours_unseen")
 CLOCK_SYNCED = _host(FLAG, "clock_synced")
 CLOCK_ERROR = _host(SECONDS, "clock_error")
 TCP_SENT = _host(COUNTER, "tcp_sent")

@@ -44,6 +44,7 @@ class SourceName(StrEnum):
     DELETIONS = "deletions", "KV.Range", 1800.0
     CHANGES = "changes", "Watch.Watch", 1800.0
     SCOPES = "namespaces", "Watch.Watch", 1800.0
+    NEIGHBOURS = "neighbours", "cAdvisor or the API servers", 20.0
     PROMETHEUS = "prometheus", "Prometheus"
 
     SELF = "self", "etcdscope"
@@ -87,6 +88,7 @@ _AUXILIARY = frozenset(
         SourceName.DELETIONS,
         SourceName.CHANGES,
         SourceName.SCOPES,
+        SourceName.NEIGHBOURS,
         SourceName.PROMETHEUS,
     }
 )

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL, QUERY, scrape_problem
+from etcdscope.diagnose.culprit import members_in_doubt
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation
@@ -20,6 +21,7 @@ from etcdscope.scheduling.state import ClusterSchedule
 from etcdscope.sources.prometheus.cluster_tracker import ClusterTracker
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, why_never_scraped
 from etcdscope.sources.prometheus.history import Span
+from etcdscope.sources.prometheus.neighbours import ScrapedNeighbours
 
 # The members are scraped at different moments of an interval; trouble is judged soon.
 TIMES_AN_INTERVAL = 3
@@ -180,7 +182,9 @@ class ScrapedEngine:
         deliver: Deliver,
         own: Callable[[], Iterable[Observation]] = tuple,
         profile: Callable[[], Profile] = lambda: SINGLE,
+        neighbours: ScrapedNeighbours | None = None,
     ) -> None:
+        self._cluster, self._neighbours = cluster, neighbours
         self.notices: tuple[str, ...] = ()
         self.given = tuple(target.instance for target in cluster.targets)
         self._judge = ScrapedJudge(cluster, state)
@@ -218,3 +222,15 @@ class ScrapedEngine:
                 self._judge.add(Reading(SourceName.SELF, "", span.until, observations=own))
             for evaluation, events in self._judge.judge(span):
                 self._deliver(evaluation, events)
+            self._cluster = span.cluster or self._cluster
+            if self._neighbours:
+                self._judge.add(*await read_neighbours(self._neighbours, self._cluster, self.state))
+
+
+async def read_neighbours(
+    neighbours: ScrapedNeighbours, cluster: ScrapedCluster, state: State
+) -> list[Reading]:
+    """Return who uses the nodes of the members that are slow in this state."""
+    window = state.window
+    slow = members_in_doubt(window, state.judged.findings)
+    return await neighbours.read(cluster.targets, window, slow, window.now)

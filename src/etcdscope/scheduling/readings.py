@@ -22,6 +22,7 @@ from etcdscope.model.signal import (
     RAFT_APPLIED,
     RAFT_COMMIT,
     RAFT_STATUS_SECONDS,
+    RESOURCE_USE,
     SCRAPE_INTERVAL,
     Kind,
     Signal,
@@ -150,7 +151,8 @@ def _poll_outcome_changed(before: Window, reading: Reading) -> bool:
 def _state_value_changed(before: Window, reading: Reading) -> bool:
     subject = reading.member or before.endpoints.get(reading.endpoint, reading.endpoint)
     for observation in reading.observations:
-        if observation.signal.kind in STATE_KINDS:
+        # The record of a scarce resource holds measurements, and so differs at every poll.
+        if observation.signal.kind in STATE_KINDS and observation.signal is not RESOURCE_USE:
             history = before.columns(subject, observation.signal, observation.key)
             if not history.times or history.newest.value != observation.value:
                 return True

@@ -19,6 +19,7 @@ from etcdscope.model.commands.changes import (
     ChangeTotal,
     DeletionBurst,
 )
+from etcdscope.model.culprit import ResourceShortage, ShortageReason
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.episode import FaultEpisode, SeenSpan
 from etcdscope.model.evaluation import Criteria, Depth, EvaluationScope, RecordedAcceptance
@@ -59,6 +60,7 @@ from etcdscope.model.remedy import HostWork, Procedure, Remedy
 from etcdscope.model.roster import RosterEntry
 from etcdscope.model.source import SourceName
 from etcdscope.model.title import Clause, Title
+from etcdscope.model.usage import Consumer, ResourceUse, UsageOwner
 from etcdscope.model.values.baseline import Baseline, DiskLatency, SlowGrowth
 from etcdscope.model.values.deletion import DeletedGroup, DeletedScope, DeletedScopes, KeyDeletion
 from etcdscope.model.values.keyspace import (
@@ -115,6 +117,8 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "cluster.Member": Member,
     "cluster.MemberList": MemberList,
     "cluster.Role": Role,
+    "culprit.ShortageReason": ShortageReason,
+    "culprit.ResourceShortage": ResourceShortage,
     "deletion.DeletedGroup": DeletedGroup,
     "deletion.DeletedScope": DeletedScope,
     "deletion.DeletedScopes": DeletedScopes,
@@ -183,6 +187,9 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "source.SourceName": SourceName,
     "title.Clause": Clause,
     "title.Title": Title,
+    "usage.Consumer": Consumer,
+    "usage.UsageOwner": UsageOwner,
+    "usage.ResourceUse": ResourceUse,
     "vitals.VitalSign": VitalSign,
 }
 # Names that an earlier release wrote. They are only read.

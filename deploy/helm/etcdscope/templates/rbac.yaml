@@ -14,7 +14,12 @@ rules:
   - apiGroups: [batch]
     resources: [cronjobs]
     verbs: [list, watch]
-  - nonResourceURLs: [/metrics, /readyz]
+  # The use of each pod on a member's node, from its kubelet. Unlike nodes/proxy, this runs no commands.
+  - apiGroups: [""]
+    resources: [nodes/metrics]
+    verbs: [get]
+  # The last one shows whose lists an API server is working on.
+  - nonResourceURLs: [/metrics, /readyz, /debug/api_priority_and_fairness/dump_requests]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -264,6 +264,7 @@ def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
         namespace=one.namespace or "",
         program=cli.PROGRAM,
         impersonation=one.impersonation,
+        kubelet_insecure_tls=bool(one.kubelet_insecure_tls),
         request_seconds=_request_seconds(one.request_timeout or "0"),
     )
 

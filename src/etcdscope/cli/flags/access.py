@@ -223,6 +223,13 @@ class Cluster:
             " etcdscope's own timeouts, which 0 leaves as they are.",
         ),
     ] = None
+    kubelet_insecure_tls: Annotated[
+        bool | None,
+        Parameter(
+            group=KUBERNETES,
+            help="In a pod, send its token to kubelets whose certificate cannot be verified.",
+        ),
+    ] = None
     config: Annotated[
         Path | None,
         Parameter(

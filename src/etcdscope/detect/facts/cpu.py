@@ -8,18 +8,22 @@ from msgspec import Struct
 from etcdscope.detect.facts.agent_lag import may_poll_less, range_widths, timing_error, upper_ends
 from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import agent_cpu_wait, is_disk_idle, throttled_ratio
+from etcdscope.detect.facts.shortage import lacking_cores, recent_uses
 from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
     CLIENT_SENT_BYTES,
     CONNECT_SECONDS,
+    LINEARIZABLE_SECONDS,
+    METRICS_SECONDS,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
     WAL_FSYNC,
     Signal,
 )
 from etcdscope.model.timeseries.measurements import Measurements, Unknown
-from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
+from etcdscope.model.usage import CPU, ResourceUse
 
 # etcd serves Status and /debug/vars from memory in 1 to 3 ms, and occasionally in 50 ms on a busy
 # machine. A throttled process takes tens of milliseconds for most responses, because it runs for
@@ -40,6 +44,8 @@ MILD_DELAY_SECONDS = 0.04
 HEAVY_READS_BYTES_PER_SECOND = 5 * 2**20
 # etcd logs a request that takes longer than this.
 SLOW_READ_SECONDS = 0.1
+# etcd serves /metrics from memory, in about 10 ms.
+SLOW_SCRAPE_SECONDS = 0.25
 # On a busy machine, healthy members responded in 10 to 50 ms, and one with 1.5 % of a core in 200
 # to 900 ms. Few of its polls could be timed, so the comparison needs a longer period.
 OUTLIER_PERIOD_SECONDS = 15.0
@@ -140,7 +146,8 @@ def latency_outlier(window: Window, member: str) -> LatencyOutlier | None:
 @cached_per_window
 def is_cpu_starved(window: Window, member: str) -> bool:
     """Return whether in-memory responses are slow on this member, but not on the others."""
-    if latency_outlier(window, member) or fsync_waits_for_cpu(window, member):
+    proofs = (latency_outlier, fsync_waits_for_cpu, starved_on_host)
+    if any(proof(window, member) for proof in proofs):
         return True
     own = response_times(window, member)
     others = [
@@ -179,6 +186,30 @@ def fsync_waits_for_cpu(window: Window, member: str) -> float | None:
     fsync = Measurements(window, member).mean(WAL_FSYNC, over=RESPONSE_LOOKBACK_SECONDS)
     is_slow = fsync and fsync.value > FSYNC_SLOW_SECONDS and may_respond_slowly(window, member)
     return fsync.value if fsync and is_slow else None
+
+
+@cached_per_window
+def starved_on_host(window: Window, member: str) -> tuple[ResourceUse, float] | None:
+    """Return the host's record and a slow duration, if the member is slow and hardly gets a core.
+
+    This needs no comparison with other members, and no agent that is on time.
+    """
+    if not recent_uses(window, member, CPU):
+        return None
+    over = max(2 * RESPONSE_LOOKBACK_SECONDS, STALE_AFTER_SCRAPES * window.interval)
+    from_memory = median(debug_vars_times(window, member) or [0.0])
+    scrapes = (
+        () if window.through_pod(member) else window.numbers(member, METRICS_SECONDS, over=over)
+    )
+    responds_slowly = (
+        from_memory > MILD_DELAY_SECONDS or min(scrapes, default=0) > SLOW_SCRAPE_SECONDS
+    )
+    use = lacking_cores(window, member, responds_slowly=responds_slowly)
+    fsync = Measurements(window, member).mean(WAL_FSYNC, over=over)
+    reads = window.numbers(member, LINEARIZABLE_SECONDS, over=RESPONSE_LOOKBACK_SECONDS)
+    network = latency(window, member).upper_seconds
+    seconds = max(from_memory, fsync.value if fsync else 0.0, median(reads or [0.0]) - network)
+    return (use, seconds) if use and seconds > SLOW_READ_SECONDS else None
 
 
 def is_mild(window: Window, member: str, times: ResponseTimes) -> bool:

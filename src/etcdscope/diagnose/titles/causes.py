@@ -11,11 +11,16 @@ It may contain:
 - ``{network}``: "the network between m1 and m3", or "the network of member m1".
 - ``{missing}``: which members a lost quorum lacks, as a whole clause.
 - ``{etcd}``: "etcd ", if the title begins with Kubernetes.
+- ``{culprit}``: "backup.service", "pod shop/web-0", and so on; only in ``REASONS``.
 """
 
 from typing import Final
 
 from etcdscope.diagnose.titles.effects import Effect
+from etcdscope.model.incident import Incident
+from etcdscope.model.text.printable import one_line
+
+MAX_CULPRIT_CHARACTERS: Final = 70
 
 TITLES: Final[dict[str, tuple[Effect, str]]] = {
     # Members
@@ -40,6 +45,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     ),
     "cpu-starved": (Effect.SLOW, "{subject} is short of CPU"),
     "memory-exhausted": (Effect.MAY_LOSE_MEMBER, "{subject} is short of memory"),
+    "memory-shared": (Effect.SLOW, "other processes are taking the memory of {subject}"),
     "file-descriptors-exhausted": (
         Effect.MAY_LOSE_MEMBER,
         "{subject} is short of file descriptors",
@@ -246,3 +252,23 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "cluster-unobserved": (Effect.UNNOTICED, "etcdscope cannot observe the cluster"),
     "vital-sign-unknown": (Effect.UNNOTICED, "etcdscope cannot read all that it needs"),
 }
+
+# If the evidence has one of these names, its clause replaces that of the cause.
+REASONS: Final = {
+    "cpu_neighbour": "{culprit} is taking the CPU of {subject}",
+    "cpu_own_limit": "{subject} is held back by its own CPU limit",
+    "cpu_device": "the hypervisor is withholding CPU from {subject}",
+    "memory_neighbour": "{culprit} is taking the memory of {subject}",
+    "memory_own_limit": "{subject} has reached its own memory limit",
+    "disk_neighbour": "{culprit} is keeping the disk of {subject} busy",
+    "disk_own_limit": "{subject} is held back by its own limit on disk writes",
+    "lists_neighbour": "{culprit} is reading large lists again and again",
+}
+
+
+def reason_clause(incident: Incident) -> tuple[str, str]:
+    """Return the clause that gives the reason for a shortage and its culprit, or empty texts."""
+    for evidence in incident.evidence:
+        if evidence.for_ and evidence.signal in REASONS:
+            return REASONS[evidence.signal], one_line(str(evidence.value), MAX_CULPRIT_CHARACTERS)
+    return "", ""

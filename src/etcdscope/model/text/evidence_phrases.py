@@ -18,6 +18,10 @@ SPELLINGS: Final[Mapping[str, str]] = {
 }
 # The remark of ``errors_a_second``, which is also in stored incidents.
 FAILING_METHOD: Final = re.compile(r"(\S{1,64}) (\S{1,64}), (\d{1,3}) ?% of its calls")
+# The value and the remark of these are a whole sentence (``shortages.py``).
+SHORTAGE_REASON: Final = re.compile(
+    r"(?:cpu|disk|lists|memory)_(?:device|neighbour|nobody|own_limit)"
+)
 # Numbers of members whose remark names these members, and so says it all.
 NAMED_IN_REMARK: Final = frozenset({"others", "peers_that_hear_it", "peers_that_lost_it"})
 # Counters whose remark says that the value is per second.
@@ -59,6 +63,7 @@ PHRASES: Final[Mapping[str, str]] = {
     "linearizable_seconds": "a linearizable read takes {}",
     "loop_lag": "etcdscope itself lags by {}",
     "lost_sight_of_leader": "leader losses {}",
+    "major_faults": "{} major page faults/s",
     "newest_renewal": "the last lease renewal was {} ago",
     "out_of_range": "{} OutOfRange errors",
     "pinned_bytes": "{} of pinned pages",
@@ -80,6 +85,7 @@ PHRASES: Final[Mapping[str, str]] = {
     "resident_bytes": "{} of memory",
     "revisions_kept": "{} revisions since the last compaction",
     "seconds_since_compaction": "the last compaction was {} ago",
+    "run_queue_wait": "its threads wait {} a second for a core",
     "sent_again": "{} of TCP segments are retransmitted",
     "sent_bytes_per_s": "sends {}/s",
     "silence": "no response for {}",

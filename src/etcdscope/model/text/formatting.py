@@ -12,6 +12,7 @@ from etcdscope.model.text.evidence_phrases import (
     NAMED_IN_REMARK,
     PHRASES,
     RATES,
+    SHORTAGE_REASON,
     SPELLINGS,
 )
 
@@ -143,6 +144,8 @@ def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
         method, code, percent = failing.groups()
         rate = value(measurement, "")
         return f"{prefix}{percent} % of {method} requests fail ({code}), {rate}/s"
+    if SHORTAGE_REASON.fullmatch(evidence.signal):
+        return f"{prefix}{measurement} {says}".rstrip()
     if isinstance(measurement, str):
         measurement = names.get(measurement, measurement)
     amount = value(measurement, evidence.unit)

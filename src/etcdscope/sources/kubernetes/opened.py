@@ -33,6 +33,7 @@ from etcdscope.sources.kubernetes.discovery import (
     discover_in_namespace,
     pods_by_endpoint,
 )
+from etcdscope.sources.kubernetes.kubelet import KubeletAccess
 from etcdscope.sources.kubernetes.source import KubernetesSource
 from etcdscope.sources.kubernetes.through_pods import PodAccess
 
@@ -48,7 +49,7 @@ class Kubernetes:
         self, settings: KubernetesSettings, now: Callable[[], float], *, only_pods: bool = False
     ) -> None:
         self._settings = settings
-        login = credentials(settings)
+        self._login = login = credentials(settings)
         self._client = KubernetesClient(login)
         # The CA certificate of the API servers, in PEM.
         self.authority = login.authority()
@@ -174,6 +175,17 @@ class Kubernetes:
         for key in set(self._servers) - {f"{APISERVER_PREFIX}{name}" for name in wanted}:
             del self._servers[key]
         return {KUBERNETES: self._source, **self._servers}
+
+    def apiserver_urls(self) -> list[str]:
+        """Return the addresses at which the API servers are polled, and have responded."""
+        return [source.server for source in self._servers.values() if not source.unreachable]
+
+    def kubelet(self, node: str) -> KubeletAccess | None:
+        """Return None if the node is unknown, or has reported no kubelet."""
+        if not (url := self._source.kubelet_url(node)):
+            return None
+        insecure = self._settings.kubelet_insecure_tls
+        return KubeletAccess(self._client, self._login, node, url, insecure=insecure)
 
     async def _endpoints(self) -> dict[str, str]:
         """Return the URLs of the API servers behind the service ``kubernetes``, by address."""

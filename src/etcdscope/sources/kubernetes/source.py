@@ -175,6 +175,11 @@ class KubernetesSource:
         pods = filter(None, map(objects.static_pod, self._pods.items.values()))
         return {p.node: p.apiserver_url for p in pods if p.kind == APISERVER and p.apiserver_url}
 
+    def kubelet_url(self, node: str) -> str:
+        """Return the last known address of a node's kubelet, or ""."""
+        item = self._nodes.items.get(node)
+        return objects.kubelet_url(item) if item else ""
+
     async def aclose(self) -> None:
         for task in self._tasks.values():
             task.cancel()

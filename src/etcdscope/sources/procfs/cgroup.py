@@ -12,6 +12,13 @@ CGROUP = "cgroup"
 UNIFIED = ""
 # cgroup v1 reports "no limit" as the largest possible number of whole pages, which is above this.
 _NO_LIMIT_BYTES = 1 << 60
+# The files with the limit and the usage, and the reclaimable parts in memory.stat.
+_MEMORY_V1 = (
+    "memory.limit_in_bytes",
+    "memory.usage_in_bytes",
+    ("total_active_file", "total_inactive_file"),
+)
+_MEMORY_V2 = ("memory.max", "memory.current", ("active_file", "inactive_file", "slab_reclaimable"))
 
 
 def cgroup_directories(files: Files, proc_cgroup: bytes) -> dict[str, str]:
@@ -107,30 +114,39 @@ def _memory_v2(files: Files, directory: str) -> Iterator[Observation]:
     events = dict(parse_counters(files.read(f"{directory}/memory.events")))
     if "oom_kill" in events:
         yield Observation(signals.OOM_KILLS, float(events["oom_kill"]), CGROUP)
-    used = _parse_int(files.read(f"{directory}/memory.current"))
-    limit = _parse_int(files.read(f"{directory}/memory.max"))
-    stat = dict(parse_counters(files.read(f"{directory}/memory.stat")))
-    cached = ("active_file", "inactive_file", "slab_reclaimable")
-    yield from _memory(used - sum(stat.get(name, 0) for name in cached), limit)
+    yield from _memory(memory_of(files, directory, is_v1=False))
 
 
 def _memory_v1(files: Files, directory: str) -> Iterator[Observation]:
     events = dict(parse_counters(files.read(f"{directory}/memory.oom_control")))
     if "oom_kill" in events:
         yield Observation(signals.OOM_KILLS, float(events["oom_kill"]), CGROUP)
-    used = _parse_int(files.read(f"{directory}/memory.usage_in_bytes"))
-    limit = _parse_int(files.read(f"{directory}/memory.limit_in_bytes"))
+    yield from _memory(memory_of(files, directory, is_v1=True, inherits=True))
+
+
+def memory_of(
+    files: Files, directory: str, *, is_v1: bool, inherits: bool = False
+) -> tuple[float, float] | None:
+    """Return usage and limit if there is a limit, without cached files, which can be reclaimed.
+
+    ``inherits``: in v1, a lower limit of a parent counts too.
+    """
+    limit_file, usage_file, cached = _MEMORY_V1 if is_v1 else _MEMORY_V2
+    limit = _parse_int(files.read(f"{directory}/{limit_file}"))
+    if not (inherits or 0 < limit < _NO_LIMIT_BYTES):
+        return None
     stat = dict(parse_counters(files.read(f"{directory}/memory.stat")))
-    cached = ("total_active_file", "total_inactive_file")
-    limit = min(limit, stat.get("hierarchical_memory_limit", limit))
-    yield from _memory(used - sum(stat.get(name, 0) for name in cached), limit)
+    if inherits:
+        limit = min(limit, stat.get("hierarchical_memory_limit", limit))
+    used = _parse_int(files.read(f"{directory}/{usage_file}"))
+    used -= sum(stat.get(name, 0) for name in cached)
+    return (float(used), float(limit)) if 0 < limit < _NO_LIMIT_BYTES and used >= 0 else None
 
 
-def _memory(used: int, limit: int) -> Iterator[Observation]:
-    """Yield memory usage if there is a limit, without cached files, which can be reclaimed."""
-    if 0 < limit < _NO_LIMIT_BYTES and used >= 0:
-        yield Observation(signals.MEMORY_USED, float(used), CGROUP)
-        yield Observation(signals.MEMORY_LIMIT, float(limit), CGROUP)
+def _memory(usage: tuple[float, float] | None) -> Iterator[Observation]:
+    if usage:
+        yield Observation(signals.MEMORY_USED, usage[0], CGROUP)
+        yield Observation(signals.MEMORY_LIMIT, usage[1], CGROUP)
 
 
 def _parse_int(text: bytes) -> int:

@@ -9,6 +9,8 @@ from etcdscope.model.signal import (
     DB_FILE_DELETED,
     HOST_UNREADABLE,
     HOST_VIEW,
+    MEMORY_LIMIT,
+    MEMORY_USED,
     PRESSURE,
     PROC_PID,
     PROC_STATE,
@@ -27,8 +29,10 @@ from etcdscope.sources.procfs.machine import (
     read_diskstats,
 )
 from etcdscope.sources.procfs.matches import ProcessMatch, ProcessMatcher
+from etcdscope.sources.procfs.neighbours import HostPoll, Neighbours
 from etcdscope.sources.procfs.own_wait import OwnCpuWait
 from etcdscope.sources.procfs.process import process_observations
+from etcdscope.sources.procfs.scarcity import MemoryPool
 from etcdscope.sources.procfs.sockets import Address
 from etcdscope.sources.procfs.storage import (
     DEVICE,
@@ -37,7 +41,6 @@ from etcdscope.sources.procfs.storage import (
     space_observations,
     wal_missing,
 )
-from etcdscope.sources.procfs.writers import Writers
 
 # Machine-wide observations are cached this long, so that local members share them.
 MACHINE_CACHE_SECONDS = 0.5
@@ -51,7 +54,7 @@ class LocalProcesses:
     def __init__(self, files: Callable[[], Files] = Files) -> None:
         self._files = files
         self._matcher = ProcessMatcher()
-        self._writers = Writers()
+        self._neighbours = Neighbours()
         self._own_wait = OwnCpuWait()
         self._lock = Lock()
         self._machine: tuple[float, tuple[Observation, ...], Mapping[str, Disk], set[str]] = (
@@ -90,6 +93,8 @@ class LocalProcesses:
                 yield Observation(DB_FILE_DELETED, float(deleted))
             if not match.place.data:
                 files.denied.add(DIRECTORY)
+            host = HostPoll(files, now, self._matcher.pids(), _host_memory(machine_wide), devices)
+            yield from self._neighbours.read(host, match)
         else:
             yield Observation(PROC_PID, 0.0)
             yield Observation(PROC_STATE, "gone")
@@ -100,8 +105,6 @@ class LocalProcesses:
         name = match.place.disk
         if name in devices:
             yield from disk_observations(name, devices[name])
-            members = self._matcher.pids()
-            yield from self._writers.read(files, name, devices[name], members, now)
         elif match.place.wal:
             files.denied.add(DEVICE)
         for description in sorted(files.denied):
@@ -141,3 +144,9 @@ class LocalProcesses:
             observations = tuple(leftover_observations(files, data_dir, now))
             self._leftovers[data_dir] = (now, observations)
         return observations
+
+
+def _host_memory(machine_wide: Sequence[Observation]) -> MemoryPool | None:
+    values = {one.signal: one.value for one in machine_wide}
+    used, total = values.get(MEMORY_USED), values.get(MEMORY_LIMIT)
+    return MemoryPool(used, total) if isinstance(used, float) and isinstance(total, float) else None

@@ -89,6 +89,10 @@ class PrometheusHistory:
         self._client = client
         self._splitting = SplittingClient(client)
 
+    @property
+    def client(self) -> PrometheusClient:
+        return self._client
+
     def take_warning(self) -> str:
         """Return the warning of any partial response since the last call, or an empty string."""
         return self._client.take_warning()

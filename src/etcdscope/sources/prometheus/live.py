@@ -18,6 +18,7 @@ from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
 from etcdscope.sources.prometheus.feed import ClusterFeed
 from etcdscope.sources.prometheus.history import MAX_DELAY_SECONDS, PrometheusHistory, Span
+from etcdscope.sources.prometheus.neighbours import ScrapedNeighbours
 from etcdscope.sources.prometheus.roster import ClusterRoster
 
 if TYPE_CHECKING:
@@ -77,6 +78,10 @@ class Poller:
     def cluster(self, name: str) -> ScrapedCluster:
         """Return the cluster with its current targets."""
         return self._feeds[name].cluster
+
+    def neighbours(self) -> ScrapedNeighbours:
+        """Return a reader of the nodes of one cluster."""
+        return ScrapedNeighbours(self._source.client)
 
     def drop(self, name: str) -> None:
         """Discard the cluster's queued scrapes."""

@@ -14,6 +14,7 @@ from etcdscope.model.text.impact import impact_sentences
 from etcdscope.surfaces.view import actions, chart_data, older_service
 from etcdscope.surfaces.view.cause_chart import CauseChart, cause_chart
 from etcdscope.surfaces.view.chart_data import Draw, TimeSpan
+from etcdscope.surfaces.view.culprit_chart import culprit_chart, latency_chart
 from etcdscope.surfaces.view.ending import what_ended
 from etcdscope.surfaces.view.service import MemberService, service_of
 from etcdscope.surfaces.view.shapes import (
@@ -42,6 +43,7 @@ class Picture:
     chart: CauseChart | None
     service: tuple[MemberService, ...]
     service_text: str
+    culprit: CauseChart | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +73,10 @@ async def read_picture(
         stored = (one for one in record.during(*period) if incident.open or one.until <= period[1])
         disruptions = merge(incident.disruptions, stored)
         text = " ".join(impact_sentences(disruptions, over=not incident.open)) or NOTHING_MEASURED
-    return Picture(span, await cause_chart(incident, span, draw), service, text)
+    chart = await cause_chart(incident, span, draw)
+    if (culprit := await culprit_chart(incident, span, draw)) and chart is None:
+        chart = await latency_chart(incident, span, draw)
+    return Picture(span, chart, service, text, culprit)
 
 
 async def read_course(
@@ -110,6 +115,7 @@ def picture_object(picture: Picture, state: State) -> PictureObject:
         from_=picture.span.begin,
         to=picture.span.end,
         chart=_chart_object(picture.chart, state) if picture.chart else None,
+        culprit=_chart_object(picture.culprit, state) if picture.culprit else None,
         service=tuple(
             ServiceObject(
                 member=one.id,

@@ -442,6 +442,7 @@ class PictureObject(Struct, frozen=True, kw_only=True):
     """An incident over time. ``chart``: null if its evidence has no series.
 
     ``service_text``: for how long which members did not serve well during the incident.
+    ``culprit``: what the pod, unit, program or client that the incident names has used.
     """
 
     from_: float = msgspec.field(name="from")
@@ -449,6 +450,7 @@ class PictureObject(Struct, frozen=True, kw_only=True):
     chart: CauseChartObject | None
     service: tuple[ServiceObject, ...]
     service_text: str
+    culprit: CauseChartObject | None = None
 
 
 class LogObject(Struct, frozen=True, kw_only=True):

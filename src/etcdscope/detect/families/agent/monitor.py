@@ -7,6 +7,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import agent_lag
 from etcdscope.detect.facts.apiservers import kubernetes_only_reasons
 from etcdscope.detect.facts.liveness import responds
+from etcdscope.detect.facts.shortage import neighbours_unseen
 from etcdscope.detect.facts.sources import (
     DENIED,
     METRICS_REMEDY,
@@ -402,3 +403,4 @@ def host_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
         parts = [f"{item} of {window.labels(ids)} not readable" for item, ids in unreadable.items()]
         remedies = dict.fromkeys(_REMEDIES.get(item, _PRIVILEGES_REMEDY) for item in unreadable)
         yield BlindSpot("proc", CLUSTER, "; ".join(parts), "; ".join(remedies))
+    yield from neighbours_unseen(window)

@@ -14,8 +14,10 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.host import HOST_LOOKBACK_SECONDS, disk_evidence, host_rate
+from etcdscope.detect.facts.shortage import largest_writer
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
+from etcdscope.model.culprit import ResourceShortage
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import restart
@@ -27,13 +29,13 @@ from etcdscope.model.signal import (
     HOST_VIEW,
     PROC_WRITTEN,
     WAL_FSYNC,
-    WRITER,
-    WRITER_RATE,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import duration, size
+from etcdscope.model.text.shortages import consumer_label, shortage_evidence
 from etcdscope.model.timeseries.measurements import Unknown
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.usage import Consumer
 
 BYTES_PER_MB = 1e6
 # The median of fewer fsyncs is not meaningful.
@@ -41,12 +43,12 @@ MIN_FSYNC_COUNT = 3
 
 
 class DiskContention(Struct, frozen=True):
-    """A member's disk, and the other process that writes the most to it."""
+    """A member's disk, and the neighbour that writes the most to it."""
 
     member: str
     disk: str
-    writer: str
-    bytes_per_second: float
+    shortage: ResourceShortage
+    writer: Consumer
     fsync_p50_seconds: float
 
 
@@ -75,8 +77,10 @@ class DiskContention(Struct, frozen=True):
     kubernetes="writes are slow",
     impact="etcd's writes can wait behind those of another process.",
     runbook=(
-        Step("See which process writes.", "iotop -obn3   # on the host of {member}"),
-        Step("Move it to another disk, or limit it (systemd: IOWriteBandwidthMax=)."),
+        Step(
+            "See what else writes to the disk, and limit it (systemd: IOWriteBandwidthMax=).",
+            "iotop -obn3   # on the host of {member}",
+        ),
         restart("Give etcd's WAL a disk of its own (--wal-dir)."),
     ),
 )
@@ -84,7 +88,7 @@ def disk_shared(window: Window, limits: Limits) -> Iterator[Finding]:
     """Another process keeps the member's WAL disk busy.
 
     Signal:  a slow median fsync on a busy device to which others write most of the bytes. The
-             finding names the process that writes most.
+             finding names the pod, unit or program that stands out among them.
     Source:  etcd_disk_wal_fsync_duration_seconds; /proc/diskstats, /proc/PID/io.
     Means:   Logs, backups, image pulls or a database share the disk with etcd.
     """
@@ -103,17 +107,19 @@ def _measure_contention(window: Window, member: str, limits: Limits) -> DiskCont
         window, member
     ):
         return None
-    writer, rate = window.string(member, WRITER, "1"), window.number(member, WRITER_RATE, "1")
-    if writer is None or rate is None:
+    shortage = largest_writer(window, member)
+    if shortage is None or (writer := shortage.culprit) is None:
         return None
     etcd_write_rate = host_rate(window, member, PROC_WRITTEN) or 0.0
-    other_write_rate = max((host_rate(window, member, DISK_WRITTEN) or 0.0) - etcd_write_rate, rate)
+    other_write_rate = max(
+        (host_rate(window, member, DISK_WRITTEN) or 0.0) - etcd_write_rate, writer.amount
+    )
     if (
         other_write_rate < limits["bytes"]
         or other_write_rate < limits["times_own"] * etcd_write_rate
     ):
         return None
-    return DiskContention(member, _disk_key(window, member), writer, rate, fsync.value)
+    return DiskContention(member, _disk_key(window, member), shortage, writer, fsync.value)
 
 
 def _disk_key(window: Window, member: str) -> str:
@@ -127,7 +133,6 @@ def _shared_disk_finding(
 ) -> Finding:
     """Return one finding for all members on the same disk."""
     worst = max(contentions, key=lambda c: c.fsync_p50_seconds)
-    name, _, pid = worst.writer.rpartition("/")
     disk = window.string(worst.member, DISK_NAME) or "the disk"
     members = window.labels(c.member for c in contentions)
     etcd_write_rate = host_rate(window, worst.member, PROC_WRITTEN)
@@ -136,12 +141,9 @@ def _shared_disk_finding(
         limits.severity_for(worst.fsync_p50_seconds) or Severity.INFO,
         f"{members} wait{'s' if len(contentions) == 1 else ''} {duration(worst.fsync_p50_seconds)}"
         f" for {disk}:"
-        f" {name} (pid {pid}) writes {size(worst.bytes_per_second)}/s to it",
+        f" {consumer_label(worst.writer)} writes {size(worst.writer.amount)}/s to it",
         without_none(
-            window.evidence(worst.member, WRITER, worst.writer, says=f"also writes to {disk}"),
-            window.evidence(
-                worst.member, WRITER_RATE, round(worst.bytes_per_second), limit=limits["bytes"]
-            ),
+            shortage_evidence(worst.shortage),
             *(
                 window.evidence(
                     c.member,
@@ -169,4 +171,5 @@ def _shared_disk_finding(
             RuledOut("cpu-starved", "requests that need no disk are fast"),
         ),
         confidence=0.92,
+        shortage=worst.shortage,
     )

@@ -7,12 +7,14 @@ from msgspec import Struct
 from etcdscope.detect.causality import LOSS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
+from etcdscope.detect.facts.shortage import unnamed_processes
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
 from etcdscope.model.remedy import restart
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT, Signal
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import host
 from etcdscope.model.timeseries.window import Window
 
 # etcd limits client connections to the descriptor limit minus this reserve for peers and files
@@ -88,31 +90,31 @@ def file_descriptors_exhausted(window: Window, limits: Limits) -> Iterator[Findi
                 confidence=0.97,
             )
             continue
-        fds = _descriptor_usage(window, member.id)
-        if fds is None or (used_ratio := fds.used / fds.limit) < limits["share"]:
-            continue
-        free = max(fds.limit - fds.used, 0.0)
-        yield Finding(
-            Subject.member(member.id),
-            Severity.CRITICAL if fds.is_exhausted else Severity.WARNING,
-            f"{member.label}"
-            f" {'accepts no new clients' if fds.is_exhausted else 'runs out of descriptors'}:"
-            f" {fds.used:.0f} of its {fds.limit:.0f} file descriptors are open",
-            (
-                window.evidence(
-                    member.id, fds.signal, fds.used, limit=fds.limit, says=f"{free:.0f} are left"
-                ),
-                Evidence(
-                    "share",
-                    round(used_ratio, 2),
-                    "ratio",
-                    limits["share"],
-                    fds.signal.source,
-                    member.id,
-                ),
+        yield from _check_usage(window, Subject.member(member.id), member.label, limits)
+    # A process that accepts no client cannot say which member it is, but its host shows it.
+    for url in unnamed_processes(window):
+        yield from _check_usage(window, Subject.endpoint(url), f"etcd at {host(url)}", limits)
+
+
+def _check_usage(window: Window, subject: Subject, label: str, limits: Limits) -> Iterator[Finding]:
+    fds = _descriptor_usage(window, subject.name)
+    if fds is None or (used_ratio := fds.used / fds.limit) < limits["share"]:
+        return
+    free, source = max(fds.limit - fds.used, 0.0), fds.signal.source
+    member = subject.name if subject.kind == "member" else ""
+    yield Finding(
+        subject,
+        Severity.CRITICAL if fds.is_exhausted else Severity.WARNING,
+        f"{label} {'accepts no new clients' if fds.is_exhausted else 'runs out of descriptors'}:"
+        f" {fds.used:.0f} of its {fds.limit:.0f} file descriptors are open",
+        (
+            window.evidence(
+                member, fds.signal, fds.used, limit=fds.limit, says=f"{free:.0f} are left"
             ),
-            confidence=0.97,
-        )
+            Evidence("share", round(used_ratio, 2), "ratio", limits["share"], source, member),
+        ),
+        confidence=0.97,
+    )
 
 
 def _descriptor_usage(window: Window, member: str) -> DescriptorUsage | None:

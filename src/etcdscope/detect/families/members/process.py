@@ -30,6 +30,7 @@ from etcdscope.detect.facts.cpu import (
     is_throttled,
     latency_outlier,
     response_times,
+    starved_on_host,
 )
 from etcdscope.detect.facts.disk import has_fsync_samples
 from etcdscope.detect.facts.distance import connect_times, latency
@@ -37,8 +38,14 @@ from etcdscope.detect.facts.host import cpu_evidence, disk_evidence, throttled_r
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.recovery import was_unresponsive
+from etcdscope.detect.facts.shortage import (
+    STARVING_WAIT_RATIO,
+    silenced_by_cores,
+    unnamed_processes,
+)
 from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.detect.observed import observed
+from etcdscope.detect.status.members import status
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -50,6 +57,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step
+from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, remedy, restart
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
@@ -62,9 +70,11 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
-from etcdscope.model.text.formatting import duration, share
+from etcdscope.model.status import Condition
+from etcdscope.model.text.formatting import duration, host, share
 from etcdscope.model.timeseries.measurements import Unknown
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.usage import ResourceUse
 
 EVIDENCE_SECONDS = 8.0
 # The share of the lowest network latency to a member that is assumed to be constant.
@@ -114,7 +124,9 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
              few answers were timed, as through pods: throttling in nine of ten periods. On a
              busy machine: answers that take over 100 ms, and five times as long as those of any
              other member. On the member's own host: slow fsyncs on an idle disk, while etcdscope
-             waits for a CPU too. The finding stays while the member answers only now and then.
+             waits for a CPU too. With its host, its kubelet or cAdvisor's series: answers or fsyncs
+             over 100 ms, while its cores are busy and it waits for one half of the time. The
+             finding stays while the member answers only now and then.
     Source:  latencies of Maintenance.Status and /debug/vars, process_cpu_seconds_total,
              etcd_server_heartbeat_send_failures_total.
     Means:   A cgroup limit, a noisy neighbour, or CPU steal time. etcd's own log blames a slow disk
@@ -124,6 +136,10 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     check = _check_not_recovered if limits.hysteresis_applied else _check_response_times
     findings = {finding.subject.name: finding for finding in check(window, limits)}
+    for finding in starved_on_their_hosts(window, limits):
+        known = findings.get(finding.subject.name)
+        if known is None or known.severity < finding.severity:
+            findings[finding.subject.name] = finding
     yield from findings.values()
     for member in window.members:
         outlier = latency_outlier(window, member.id)
@@ -137,6 +153,42 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
             yield _outlier_finding(window, member.id, outlier)
         elif fsync_seconds:
             yield _starved_host_finding(window, member.id, fsync_seconds)
+
+
+def starved_on_their_hosts(window: Window, _: Limits) -> Iterator[Finding]:
+    """Yield the slow or silent members whose hosts show that they hardly get a core."""
+    for member in window.members:
+        subject = Subject.member(member.id)
+        if starved := starved_on_host(window, member.id):
+            symptom = f"it takes {duration(starved[1])} to respond or to sync"
+            yield _waiting_finding(window, subject, member.label, starved[0], symptom)
+        elif status(window, member.id).condition is Condition.FROZEN and (
+            use := silenced_by_cores(window, member.id)
+        ):
+            yield _waiting_finding(window, subject, member.label, use, "it does not respond")
+    for url in unnamed_processes(window):
+        if use := silenced_by_cores(window, url):
+            label, symptom = f"etcd at {host(url)}", "it does not respond"
+            finding = _waiting_finding(window, Subject.endpoint(url), label, use, symptom)
+            yield finding if window.members else replace(finding, severity=Severity.CRITICAL)
+
+
+def _waiting_finding(
+    window: Window, subject: Subject, label: str, use: ResourceUse, symptom: str
+) -> Finding:
+    waits = Evidence("run_queue_wait", round(use.stalls or 0, 2), "s", STARVING_WAIT_RATIO)
+    is_measured = bool(use.stalls or use.limit)
+    return Finding(
+        subject,
+        Severity.WARNING,
+        f"{label} is CPU-starved: {symptom}",
+        (
+            *([replace(waits, source=use.source, member=subject.name)] if use.stalls else ()),
+            *cpu_evidence(window, subject.name),
+        ),
+        confidence=0.93 if is_measured else 0.8,
+        alternatives=() if is_measured else _ALTERNATIVE_CAUSES,
+    )
 
 
 def _check_response_times(window: Window, limits: Limits) -> Iterator[Finding]:

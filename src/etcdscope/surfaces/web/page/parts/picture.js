@@ -45,8 +45,8 @@ export function reloadSeconds(incident) {
 /** @param {{ picture: PictureObject, incident: IncidentLine, sent?: NotificationObject[], compact?: boolean }} props */
 export function Picture({ picture, incident, sent = [], compact }) {
   const [ref, whole] = useWidth();
-  const { chart, service, from, to } = picture;
-  const right = chart ? widthOfNames(chart.range.lines) : 0;
+  const { chart, culprit, service, from, to } = picture;
+  const right = chart ? widthOfNames([...chart.range.lines, ...(culprit && !compact ? culprit.range.lines : [])]) : 0;
   const width = whole - LEFT - right;
   /** @type {Scale} */
   const x = (at) => ((Math.min(Math.max(at, from), to) - from) / (to - from)) * width;
@@ -60,6 +60,8 @@ export function Picture({ picture, incident, sent = [], compact }) {
     ${width > 0 && html`<div class="picture-in" style=${{ paddingTop: `${rows * ROW + 2}px` }}>
       <i class=${`picture-shade is-${incident.severity}`} style=${{ left: `${LEFT + began}px`, width: `${ended - began}px`, top: `${rows * ROW}px` }}></i>
       ${chart && html`<${CauseChart} chart=${chart} from=${from} to=${to} right=${right} height=${height} />`}
+      ${chart && culprit && !compact && html`<div data-culprit><b>${culprit.title}</b>
+        <${CauseChart} chart=${culprit} from=${from} to=${to} right=${right} height=${HEIGHTS.narrow} /></div>`}
       <div class="picture-marks tnum" style=${axis}>
         ${marks.map((mark) => html`<div key=${mark.kind} data-moment=${mark.kind} class=${names("picture-mark", mark.before && "is-before")} style=${{ left: `${x(mark.at)}px`, top: `${mark.row * ROW}px` }}><span>${mark.text}</span></div>`)}
       </div>

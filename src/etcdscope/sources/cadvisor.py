@@ -1,0 +1,196 @@
+"""Finds the users of a node's CPU, memory and disk in cAdvisor's series.
+
+They come from a kubelet or a Prometheus. A Prometheus may also have the totals of a node_exporter,
+which stand in where it has dropped the series of the root cgroup.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from math import isfinite
+from typing import Final, NamedTuple
+
+from etcdscope.model.reading import Observation
+from etcdscope.model.records import replace
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.usage import CPU, DISK, MEMORY, POD, UNIT, ResourceUse, UsageOwner
+from etcdscope.sources.consumers import ConsumerRanking, Usage, use_observations
+
+CPU_SECONDS: Final = "container_cpu_usage_seconds_total"
+CPU_WAITING: Final = "container_pressure_cpu_waiting_seconds_total"
+PERIODS: Final = "container_cpu_cfs_periods_total"
+THROTTLED_PERIODS: Final = "container_cpu_cfs_throttled_periods_total"
+WORKING_SET: Final = "container_memory_working_set_bytes"
+PAGE_FAULTS: Final = "container_memory_failures_total"
+WRITTEN: Final = "container_fs_writes_bytes_total"
+CORES, MEMORY_BYTES = "machine_cpu_cores", "machine_memory_bytes"
+CADVISOR_METRICS: Final = (
+    *(CPU_SECONDS, CPU_WAITING, PERIODS, THROTTLED_PERIODS),
+    *(WORKING_SET, PAGE_FAULTS, WRITTEN, CORES, MEMORY_BYTES),
+)
+NODE_CPU: Final = "node_cpu_seconds_total"
+NODE_MEMORY, NODE_AVAILABLE = "node_memory_MemTotal_bytes", "node_memory_MemAvailable_bytes"
+NODE_WRITTEN: Final = "node_disk_written_bytes_total"
+NODE_METRICS: Final = (NODE_CPU, NODE_MEMORY, NODE_AVAILABLE, NODE_WRITTEN)
+
+BUSY_CORES_RATIO, FULL_MEMORY_RATIO, THROTTLED_RATIO = 0.85, 0.85, 0.25
+# The label of a container's series that the runtime's sandbox has.
+_SANDBOX: Final = "POD"
+_MAX_NAME_CHARS: Final = 253
+
+
+class NodeSample(NamedTuple):
+    """``at``: when cAdvisor measured it, which it does every 10 to 15 s for each cgroup."""
+
+    metric: str
+    labels: Mapping[str, str]
+    at: float
+    value: float
+
+
+class _Series(NamedTuple):
+    """``rate``: None until the series has had two samples."""
+
+    last: NodeSample
+    rate: float | None = None
+    period: float = 0.0
+
+
+class NodeUsage:
+    """The latest rates of one node. ``source``: as shown with evidence."""
+
+    def __init__(self, source: str) -> None:
+        self._source = source
+        self._series: dict[tuple[object, ...], _Series] = {}
+        self._plentiful_memory: dict[UsageOwner, float] | None = None
+        self._rankings = defaultdict[str, ConsumerRanking](ConsumerRanking)
+
+    def update(self, samples: Iterable[NodeSample]) -> None:
+        """Take the samples of one read, the oldest first. Series without a sample are forgotten."""
+        series: dict[tuple[object, ...], _Series] = {}
+        for sample in samples:
+            if not (isfinite(sample.value) and isfinite(sample.at) and sample.value >= 0):
+                continue
+            key = sample.metric, *sorted(sample.labels.items())
+            before = series.get(key) or self._series.get(key)
+            if before is None or sample.value < before.last.value:
+                series[key] = _Series(sample)
+            elif (period := sample.at - before.last.at) > 0:
+                series[key] = _Series(sample, (sample.value - before.last.value) / period, period)
+            else:
+                series[key] = before
+        self._series = series
+
+    def uses(self, etcd_pod: UsageOwner | None, now: float) -> dict[str, ResourceUse]:
+        """Return the scarce resources. Without ``etcd_pod``, etcd is the container of that name."""
+        own = etcd_pod or next(
+            (
+                _owner(one.last.labels)
+                for one in self._of(CPU_SECONDS)
+                if one.last.labels.get("container") == "etcd"
+                or one.last.labels.get("id", "").endswith("/etcd.service")
+            ),
+            None,
+        )
+        uses = {
+            CPU: self._cpu(own, now),
+            MEMORY: self._memory(own, now),
+            DISK: self._disk(own, now),
+        }
+        return {name: replace(use, source=self._source) for name, use in uses.items() if use}
+
+    def _of(self, metric: str, **labels: str) -> list[_Series]:
+        return [
+            one
+            for one in self._series.values()
+            if one.last.metric == metric and labels.items() <= one.last.labels.items()
+        ]
+
+    def _value(self, metric: str, **labels: str) -> float:
+        return max((one.last.value for one in self._of(metric, **labels)), default=0.0)
+
+    def _rate(self, metric: str, **labels: str) -> float:
+        return sum(one.rate or 0.0 for one in self._of(metric, **labels))
+
+    def _rates(self, metric: str, **labels: str) -> dict[UsageOwner | None, float]:
+        rates = defaultdict[UsageOwner | None, float](float)
+        for one in self._of(metric, **labels):
+            if one.rate is not None and (owner := _owner(one.last.labels)):
+                rates[owner] += one.rate
+        return dict(rates)
+
+    def _use(
+        self,
+        resource: str,
+        use: ResourceUse,
+        amounts: Mapping[UsageOwner | None, float],
+        own: UsageOwner | None,
+        now: float,
+    ) -> ResourceUse:
+        before = self._plentiful_memory if resource == MEMORY else None
+        usages = (
+            Usage(owner, amount, 0.0 if before is None else max(amount - before.get(owner, 0), 0))
+            for owner, amount in amounts.items()
+            if owner and owner != own and amount > 0
+        )
+        period = min((one.period for one in self._of(CPU_SECONDS) if one.period), default=0.0)
+        consumers = self._rankings[resource].largest(usages, now, period)
+        return replace(use, own=amounts.get(own, 0.0), consumers=consumers)
+
+    def _cpu(self, own: UsageOwner | None, now: float) -> ResourceUse | None:
+        cores = self._rates(CPU_SECONDS)
+        periods = self._rates(PERIODS).get(own)
+        if periods and self._rates(THROTTLED_PERIODS).get(own, 0.0) > THROTTLED_RATIO * periods:
+            # A throttled container uses about its limit, whose own series is often dropped.
+            return ResourceUse(limit, limit=limit) if (limit := cores.get(own)) else None
+        idle = [one.rate for one in self._of(NODE_CPU, mode="idle") if one.rate is not None]
+        capacity = self._value(CORES) or float(len(idle))
+        used = max(self._rate(CPU_SECONDS, id="/"), len(idle) - sum(idle), sum(cores.values()))
+        if not capacity or used < BUSY_CORES_RATIO * capacity:
+            return None
+        use = ResourceUse(used, capacity, stalls=self._rates(CPU_WAITING).get(own))
+        return self._use(CPU, use, cores, own, now)
+
+    def _memory(self, own: UsageOwner | None, now: float) -> ResourceUse | None:
+        held = defaultdict[UsageOwner | None, float](float)
+        for one in self._of(WORKING_SET):
+            if owner := _owner(one.last.labels):
+                held[owner] += one.last.value
+        total, available = self._value(NODE_MEMORY), self._value(NODE_AVAILABLE)
+        capacity = self._value(MEMORY_BYTES) or total
+        used = total - available if available else self._value(WORKING_SET, id="/")
+        if not capacity or used < FULL_MEMORY_RATIO * capacity:
+            self._plentiful_memory = {owner: size for owner, size in held.items() if owner}
+            return None
+        faults = self._rates(PAGE_FAULTS, failure_type="pgmajfault", scope="container").get(own)
+        return self._use(MEMORY, ResourceUse(used, capacity, stalls=faults), held, own, now)
+
+    def _disk(self, own: UsageOwner | None, now: float) -> ResourceUse | None:
+        """etcd's disk is the one to which it has written most."""
+        of_etcd = (one.last for one in self._of(WRITTEN) if _owner(one.last.labels) == own)
+        busiest = max(of_etcd, key=lambda sample: sample.value, default=None) if own else None
+        if busiest is None or not busiest.value:
+            return None
+        device = busiest.labels.get("device", "")
+        written = self._rates(WRITTEN, device=device)
+        used = max(
+            self._rate(WRITTEN, device=device, id="/"),
+            self._rate(NODE_WRITTEN, device=device.removeprefix("/dev/")),
+            sum(written.values()),
+        )
+        return self._use(DISK, ResourceUse(used), written, own, now) if used else None
+
+
+def _owner(labels: Mapping[str, str]) -> UsageOwner | None:
+    """Return None for the cgroups that sum up others, such as a pod's own and the root."""
+    if pod := labels.get("pod"):
+        namespace = one_line(labels.get("namespace", ""), _MAX_NAME_CHARS)
+        is_container = labels.get("container", "") not in ("", _SANDBOX)
+        return UsageOwner(POD, one_line(pod, _MAX_NAME_CHARS), namespace) if is_container else None
+    parent, _, name = labels.get("id", "").rpartition("/")
+    is_unit = parent == "/system.slice" and name.endswith(".service")
+    return UsageOwner(UNIT, one_line(name, _MAX_NAME_CHARS)) if is_unit else None
+
+
+def node_observations(uses: Mapping[str, ResourceUse]) -> Iterator[Observation]:
+    for resource, use in uses.items():
+        yield from use_observations(resource, use)

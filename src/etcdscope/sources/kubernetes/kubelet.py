@@ -1,0 +1,151 @@
+"""Reads who uses the CPU, memory and disk of a member's node, from the kubelet's cAdvisor."""
+
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
+from math import inf
+from typing import TYPE_CHECKING, Final
+from urllib.parse import quote
+
+from etcdscope.kubernetes.bodies import pieces
+from etcdscope.kubernetes.client import KubernetesClient
+from etcdscope.kubernetes.errors import KubernetesError
+from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.model.protocols import Schedule
+from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
+from etcdscope.model.signal import NEIGHBOURS_UNSEEN, RESOURCE_USE
+from etcdscope.model.source import SourceName
+from etcdscope.model.usage import KUBELET, ResourceUse, UsageOwner
+from etcdscope.net.deadline import Deadline
+from etcdscope.sources.cadvisor import CADVISOR_METRICS, NodeSample, NodeUsage, node_observations
+from etcdscope.sources.kubernetes.apiserver import split_lines
+from etcdscope.sources.poll import Poll
+from etcdscope.sources.samples import MalformedError, parse_labels
+
+if TYPE_CHECKING:
+    import aiohttp
+
+PATH: Final = "/metrics/cadvisor"
+READ_SECONDS: Final = 8.0
+# If the kubelet cannot be read, the last result is used for this long.
+MAX_AGE_SECONDS: Final = 900.0
+# A node with 250 pods has about 5,000 series of these metrics.
+MAX_SAMPLES: Final = 50_000
+_PREFIXES: Final = tuple(f"{metric}{{".encode() for metric in CADVISOR_METRICS)
+_UNVERIFIED: Final = (
+    "its certificate is not signed by the cluster's CA, so it got no token. Set"
+    " serverTLSBootstrap: true for the kubelet and approve its request, or accept the risk with"
+    " --kubelet-insecure-tls"
+)
+
+
+class KubeletAccess:
+    """How one kubelet is reached.
+
+    A service account connects to the kubelet, which needs only ``get`` on ``nodes/metrics``. A
+    person's kubeconfig goes through the API server, which needs ``nodes/proxy``.
+    """
+
+    def __init__(
+        self, api: KubernetesClient, login: Credentials, node: str, url: str, *, insecure: bool
+    ) -> None:
+        self.node = node
+        self._api, self._url = api, url
+        self._own_login = replace(login, server=url, server_name="", insecure=insecure)
+        self._is_direct = login.is_service_account
+
+    def open(self) -> "AbstractAsyncContextManager[aiohttp.ClientResponse]":
+        """Errors: KubernetesError."""
+        if self._is_direct:
+            return self._open_directly()
+        path = f"/api/v1/nodes/{quote(self.node, safe='')}/proxy{PATH}"
+        return self._api.open(path, accept="text/plain")
+
+    @asynccontextmanager
+    async def _open_directly(self) -> "AsyncIterator[aiohttp.ClientResponse]":
+        async with (
+            KubernetesClient(self._own_login) as client,
+            client.open(PATH, accept="text/plain") as response,
+        ):
+            yield response
+
+    def explain(self, error: KubernetesError) -> str:
+        """Return why the kubelet cannot be read, and what to change."""
+        if error.failure is Failure.PERMISSION_DENIED:
+            resource = "nodes/metrics" if self._is_direct else "nodes/proxy"
+            return f"the account may not get {resource}"
+        if not self._is_direct or error.status:
+            return error.detail.rstrip(".")
+        if error.failure is Failure.TLS_UNTRUSTED:
+            return _UNVERIFIED
+        return f"{self._url} cannot be reached ({error.failure.value})"
+
+
+class KubeletSource:
+    """Reads the node of one member. ``access`` and ``pod`` may be replaced between polls.
+
+    ``reports``: something is wrong. Otherwise a read is only the baseline for later ones.
+
+    Errors: never raised. A kubelet that cannot be read gives the reason and the last result.
+    """
+
+    name = SourceName.NEIGHBOURS
+    schedule = Schedule(interval=5.0, timeout=READ_SECONDS + 2.0)
+
+    def __init__(self, member: str, access: KubeletAccess) -> None:
+        self.access = access
+        self.pod: UsageOwner | None = None
+        self.reports = False
+        self.tried_at = -inf
+        self._member = member
+        self._usage = NodeUsage(KUBELET)
+        self._uses: Mapping[str, ResourceUse] = {}
+        self._read_at = -inf
+
+    async def read(self, endpoint: str, at: float) -> Reading:
+        poll, problem = Poll(self.name, endpoint, at), ""
+        try:
+            async with Deadline(READ_SECONDS):
+                self._usage.update(await self._samples(at))
+            self._uses, self._read_at = self._usage.uses(self.pod, at), at
+        except KubernetesError as error:
+            problem = self.access.explain(error)
+        except TimeoutError:
+            problem = f"it did not answer in {READ_SECONDS:.0f} s"
+        except MalformedError:
+            problem = f"{PATH} returns no metrics of cAdvisor"
+        self.tried_at = at
+        observations = self._earlier(problem, at) if problem else node_observations(self._uses)
+        return poll.result(observations if self.reports else (), self._member)
+
+    def _earlier(self, problem: str, now: float) -> Iterator[Observation]:
+        """A kubelet asks the API server about each new token, so it may refuse during an outage."""
+        yield Observation(NEIGHBOURS_UNSEEN, f"kubelet of {self.access.node}: {problem}")
+        if (age := now - self._read_at) < MAX_AGE_SECONDS:
+            for resource, use in self._uses.items():
+                yield Observation(RESOURCE_USE, replace(use, age=age), resource)
+
+    async def _samples(self, now: float) -> list[NodeSample]:
+        async with (
+            self.access.open() as response,
+            aclosing(split_lines(pieces(response), self.access.node)) as lines,
+        ):
+            samples: list[NodeSample] = []
+            async for line in lines:
+                if line.startswith(_PREFIXES) and len(samples) < MAX_SAMPLES:
+                    samples.append(parse_sample(line, now))
+        if not samples:
+            raise MalformedError("no sample")
+        return samples
+
+
+def parse_sample(line: bytes, now: float) -> NodeSample:
+    """Parse ``name{labels} value [milliseconds]``. Errors: MalformedError."""
+    name, _, rest = line.partition(b"{")
+    labels, _, numbers = rest.rpartition(b"}")
+    try:
+        value, *milliseconds = map(float, numbers.split())
+    except ValueError:
+        raise MalformedError("a sample has no number") from None
+    at = milliseconds[0] / 1000 if milliseconds else now
+    return NodeSample(name.decode(), parse_labels(labels, 0), at, value)
