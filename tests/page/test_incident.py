@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import pytest
 import pytest_asyncio
-from tests.page.common_incidents import CASES, served, simulate
+from tests.page.common_incidents import CASES, Case, served, simulate
 from tests.page.conftest import PHONE
 
 pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
@@ -58,3 +58,20 @@ async def test_one_button_saves_the_post_mortem_with_the_chart(pages, resolved):
     assert (
         text.index("threshold 2.0 GiB") < text.index("Service to clients") < text.index("Timeline")
     )
+
+
+async def test_the_use_of_the_culprit_stands_below_the_latency(pages, tmp_path):
+    taken = "resource_use[memory]=taken-by:cache.service:8GiB:300"
+    fault = f"m2 frozen  m2 {taken} neighbour_memory[cache.service]=7GiB"
+    case = Case("memory-shared", "m2", "", fault, "", "m2 host_view=proc proc_pid=7")
+    simulated = await asyncio.to_thread(simulate, case, tmp_path / "data")
+    route = f"#/c/default/incident/{quote(simulated.incident.id, safe='')}"
+
+    async with served(simulated) as url, pages.at(f"{url}/", route, size=LAPTOP) as look:
+        await look.sees("cache.service is taking the memory", "Memory held by cache.service")
+        latency = await look.page.locator("[data-cause-chart=linearizable-read]").bounding_box()
+        use = await look.page.locator("[data-cause-chart=neighbour_memory]").bounding_box()
+
+        assert (use["x"], use["width"]) == (latency["x"], latency["width"])
+        assert use["y"] >= latency["y"] + latency["height"]
+        assert await look.barriers() == []

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from etcdscope.diagnose.risks import Redundancy
-from etcdscope.diagnose.titles.causes import TITLES
+from etcdscope.diagnose.titles.causes import TITLES, reason_clause
 from etcdscope.diagnose.titles.effects import (
     OF_A_MEMBER,
     OF_SERVICE,
@@ -40,10 +40,12 @@ def title_of(incident: Incident, cluster: Redundancy, variant: str = "") -> Titl
     if (entry := _entry(incident, variant)) is None:
         return None
     usual, template = entry
+    reason, culprit = reason_clause(incident)
+    template = reason or template
     if incident.failed_together:
         template = _in_plural(template)
     template = template.replace("{missing}", _missing(cluster))
-    clause = _clause(template, _blanks(incident, cluster))
+    clause = _clause(template, _blanks(incident, cluster) | {"culprit": culprit})
     if incident.severity is Severity.INFO:
         return Title(Clause(capitalized(clause.present), capitalized(clause.past)))
     risk = present_risk(usual, incident.subject, incident.severity, cluster)
