@@ -16,7 +16,8 @@ from etcdscope.app.settings import Settings
 from etcdscope.detect.families.disks.disk_sharing import disk_shared
 from etcdscope.etcd.settings import Access
 from etcdscope.model.finding import Limits, Severity
-from etcdscope_lab.cluster import LabSpec
+from etcdscope.model.incident import Level
+from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]
@@ -63,6 +64,17 @@ async def test_neighbour_on_the_disk_is_named(watched: WatchedLab) -> None:
     (shared,) = [i for i in checked.incidents if i.cause == "disk-shared"]
     assert "python" in shared.summary
     assert "MiB/s" in shared.summary
+
+
+async def test_check_counts_the_descriptors_of_a_member_that_accepts_no_client() -> None:
+    async with Lab.start(LabSpec(members=1, version="3.5")) as lab:
+        await lab.fault("descriptors", "m1")
+        checked = await check(Settings(access=Access(tuple(lab.endpoints))))
+        await lab.heal()
+
+    assert [one.cause for one in checked.incidents] == ["file-descriptors-exhausted"]
+    assert checked.verdict.level is Level.CRITICAL
+    assert "of its 200 file descriptors are open" in checked.verdict.sentence
 
 
 async def test_clock_that_is_off_is_reported(watched: WatchedLab) -> None:

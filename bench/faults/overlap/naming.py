@@ -32,6 +32,13 @@ FITTING: Final = {
     "disk-hang": Fitting(truths.ALL_HUNG.causes, r"disk|fsync"),
     "cpu-quota": Fitting(truths.STARVED.causes, r"\bCPU\b"),
 }
+# The faults of bench.faults.busy_node.
+FITTING_ON_A_BUSY_NODE: Final = {
+    **dict.fromkeys(("cpu-hog", "cpu-limit"), Fitting(truths.STARVED.causes, r"\bCPU\b")),
+    "disk-hog": Fitting(("disk-shared",), r"disk|fsync"),
+    "memory-hog": Fitting(("memory-shared",), r"lack of memory"),
+    "volume-throttled": Fitting((*truths.WAL.causes, *truths.BACKEND.causes), r"disk|fsync"),
+}
 # A member with one of these faults sends nothing to its peers.
 _GONE: Final = frozenset({"kill", "freeze", "host-cut", "isolate"})
 _CLAUSE_END: Final = re.compile(r"[;:.] |, (?:and|but) ")
@@ -47,7 +54,7 @@ def members_in(text: str) -> set[str]:
 
 def is_named(fault: Fault, answer: Answer) -> bool:
     """Return whether an incident, its symptoms or a clause gives the fault's members and cause."""
-    causes, words = FITTING[fault.kind]
+    causes, words = (FITTING | FITTING_ON_A_BUSY_NODE)[fault.kind]
     for incident in answer.incidents:
         about = _subjects(incident) or members_in(incident["summary"])
         if about >= {*fault.members} and {incident["cause"], *incident["effects"]} & {*causes}:

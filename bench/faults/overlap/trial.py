@@ -64,7 +64,11 @@ class Setup:
 async def carry_out(plan: Plan, setup: Setup, directory: Path) -> Run:
     """Run the plan, with logs and recordings in ``directory``. Errors: ``LabError``."""
     began, waited = time.time(), _cpu_wait_seconds()
-    async with Lab.start(_spec(plan, setup)) as lab, receiving() as chat, AsyncExitStack() as stack:
+    async with (
+        Lab.start(lab_spec(plan, setup)) as lab,
+        receiving() as chat,
+        AsyncExitStack() as stack,
+    ):
         run = Run(plan, tuple(member.name for member in lab.members))
         trial = Trial(run, lab, setup, directory)
         await lab.network.arm()
@@ -72,11 +76,11 @@ async def carry_out(plan: Plan, setup: Setup, directory: Path) -> Run:
             spin = process(*trial.pinned, "sh", "-c", "while :; do :; done")
             await stack.enter_async_context(spin)
         await stack.enter_async_context(background(keep_writing(lab, run.writes)))
-        await stack.enter_async_context(background(_read_chat(chat, run.chat)))
+        await stack.enter_async_context(background(read_chat(chat, run.chat)))
         api = await stack.enter_async_context(trial.agent(chat.url))
         await trial.inject()
         await trial.hold()
-        run.agent = await _get(f"{api}/check")
+        run.agent = await get_json(f"{api}/check")
         await trial.repair()
         for member in lab.members:
             shutil.copy(member.log_path, directory)
@@ -104,6 +108,11 @@ class Trial:
         core = cores[self.run.plan.seed % len(cores)]
         return ("taskset", "--cpu-list", str(core)) if self.run.plan.busy_core else ()
 
+    @property
+    def prefix(self) -> tuple[str, ...]:
+        """The command prefix of etcdscope."""
+        return (*self.pinned, *OWN_PROCESSES)
+
     @asynccontextmanager
     async def agent(self, chat_url: str) -> AsyncIterator[str]:
         """Run `serve` until it has watched the healthy cluster for a while; yield its API's URL."""
@@ -130,11 +139,14 @@ class Trial:
             fault = await self.lab.fault(planned.kind, members, **planned.options)
             run.faults.append(Fault(planned.kind, members, fault.at.timestamp()))
 
+    async def check_in_time(self) -> None:
+        await asyncio.sleep(self.run.plan.check_after_seconds)
+        await self._check()
+
     async def hold(self) -> None:
         """Run `check`, and keep the faults until no message is awaited any more."""
         run, last = self.run, self.run.faults[-1].at
-        await asyncio.sleep(run.plan.check_after_seconds)
-        await self._check()
+        await self.check_in_time()
 
         def is_decided() -> bool:
             known = time.time() - TIMEOUT_SECONDS  # later writes may still be waiting
@@ -181,7 +193,7 @@ class Trial:
         }
         with (self.directory / log).open("wb") as errors:
             running = await asyncio.create_subprocess_exec(
-                *(*leash(), *self.pinned, *OWN_PROCESSES, *argv),
+                *(*leash(), *self.prefix, *argv),
                 *("--json", "--endpoints", ",".join(self.lab.endpoints)),
                 *(("--user", user) if user else ()),
                 env=environment | ({"ETCDCTL_PASSWORD": password} if user else {}),
@@ -207,7 +219,7 @@ def memory_directory() -> Path | None:
     return _MEMORY if has_room else None
 
 
-def _spec(plan: Plan, setup: Setup) -> LabSpec:
+def lab_spec(plan: Plan, setup: Setup) -> LabSpec:
     return LabSpec(
         members=plan.members,
         version=plan.etcd,
@@ -221,7 +233,7 @@ def _spec(plan: Plan, setup: Setup) -> LabSpec:
     )
 
 
-async def _read_chat(chat: FakeReceiver, messages: list[Message]) -> None:
+async def read_chat(chat: FakeReceiver, messages: list[Message]) -> None:
     while True:
         for request in chat.requests[len(messages) :]:
             body = json.loads(request.body)
@@ -231,7 +243,7 @@ async def _read_chat(chat: FakeReceiver, messages: list[Message]) -> None:
         await asyncio.sleep(0.2)
 
 
-async def _get(url: str) -> dict[str, Any]:
+async def get_json(url: str) -> dict[str, Any]:
     """Return the JSON of a successful response, and an empty object otherwise."""
     with suppress(aiohttp.ClientError, TimeoutError):
         async with asyncio.timeout(TIMEOUT_SECONDS), aiohttp.request("GET", url) as response:

@@ -1,0 +1,1 @@
+"""A member on a busy node: is the resource right, and the culprit?"""

@@ -1,0 +1,37 @@
+"""The plans of the benchmark on a busy node, and one run of each kind."""
+
+import sys
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from bench.faults.busy_node.judge import result_of
+from bench.faults.busy_node.plan import KINDS, draw, kind_of
+from bench.faults.busy_node.trial import carry_out
+from bench.faults.overlap.naming import FITTING_ON_A_BUSY_NODE
+from bench.faults.overlap.trial import Setup
+
+from etcdscope_lab.faults import FAULTS
+
+
+def test_twenty_seeds_have_each_kind_with_options_that_the_lab_knows():
+    plans = [draw(seed) for seed in range(100, 120)]
+
+    assert min(Counter(KINDS.index(kind_of(plan)) for plan in plans).values()) >= 3
+    assert len({(plan.members, plan.busy_core) for plan in plans}) == 4
+    assert {kind.fault for kind in KINDS} == FITTING_ON_A_BUSY_NODE.keys()
+    for (planned,) in (plan.faults for plan in plans):
+        assert FAULTS[planned.kind].read(planned.options).items() >= planned.options.items()
+
+
+@pytest.mark.live
+@pytest.mark.etcd
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("seed", range(len(KINDS)))
+async def test_the_agent_and_check_give_the_reason(seed, tmp_path):
+    run = await carry_out(draw(seed), Setup(Path(sys.executable).parent), tmp_path, brief=True)
+
+    result = result_of(run)
+
+    assert result.felt
+    assert result.is_right, result
