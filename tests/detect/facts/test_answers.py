@@ -34,3 +34,18 @@ def test_the_probes_of_another_etcdscope_are_not_failing_clients(seconds, failed
     }
 
     assert requests_may_fail(window({"m1": scrapes, "m2": {}, "m3": {}})) is expected
+
+
+@pytest.mark.parametrize(("succeeded", "expected"), [(10, True), (100, False)])
+def test_the_reads_of_another_etcdscope_do_not_hide_failing_reads(succeeded, expected):
+    def counter(increase):
+        return ago((5.1, 100.0), (0.1, 100.0 + increase))
+
+    scrapes = {
+        METRICS_SECONDS: ago((5.1, 0.01), (0.1, 0.01)),
+        GRPC_HANDLED: {"OK": counter(succeeded)},
+        GRPC_ERRORS: {"etcdserverpb.KV/Range/OutOfRange": counter(8)},
+        GRPC_STARTED: {"etcdserverpb.KV/Range": counter(8 + succeeded)},
+    }
+
+    assert requests_may_fail(window({"m1": scrapes, "m2": {}, "m3": {}})) is expected

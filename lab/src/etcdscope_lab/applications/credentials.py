@@ -35,6 +35,10 @@ class TokensForgotten(Application):
         for member in self.lab.members:
             await self.lab.restart_member(member.name)
 
+    async def repair(self) -> None:
+        await self.log_in(self.lab.members[0])
+        await super().repair()
+
     def renews_its_token(self) -> bool:
         return not self.spoiled
 

@@ -40,6 +40,8 @@ SILENCE_SECONDS: Final = 15.0
 # Health checks without a role are denied, and count that as success: `etcdctl endpoint health`,
 # and every other etcdscope. They read less often than this through one member.
 HEALTH_CHECKS_PER_SECOND: Final = 10.0
+# Another etcdscope, or a probe, reads about this often through one member, and succeeds.
+MONITOR_READS_PER_SECOND: Final = 3.0
 # No distribution makes etcd send an idle watcher its progress more often.
 PROGRESS_NOTIFY_SECONDS: Final = 5.0
 WATCH_CANCELLED: Final = "cancelled by etcd"
@@ -68,6 +70,7 @@ class Failures(Struct, frozen=True):
     """Consecutive batches of one kind of request, each with failures.
 
     ``share``: the lowest in the latest batches. ``key``: the commonest method and code.
+    ``may_be_most``: most requests of applications fail, if the other reads are those of monitors.
     """
 
     requests: Requests
@@ -77,6 +80,7 @@ class Failures(Struct, frozen=True):
     share: float
     key: str
     is_lasting: bool
+    may_be_most: bool
 
     @property
     def method(self) -> str:
@@ -128,7 +132,7 @@ def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
         for requests in METHODS
     ):
         return True
-    return any(one.share > MOST and one.failed >= BATCH_CALLS for one in failures(window))
+    return any(one.may_be_most and one.failed >= BATCH_CALLS for one in failures(window))
 
 
 def named_failures(window: Window, failing: Sequence[Failures]) -> str:
@@ -218,9 +222,10 @@ def _batches(by_member: Sequence[list[_Step]]) -> Iterator[list[_Step]]:
         yield batch
 
 
-def _share(batch: Sequence[_Step]) -> float:
-    calls = sum(step.calls for step in batch)
-    return sum(sum(step.failed.values()) for step in batch) / calls if calls else 0.0
+def _share(batch: Sequence[_Step], ignored_per_second: float = 0.0) -> float:
+    failed = sum(sum(step.failed.values()) for step in batch)
+    calls = sum(step.calls - ignored_per_second * (step.end - step.start) for step in batch)
+    return failed / max(calls, failed) if failed else 0.0
 
 
 def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -> Failures | None:
@@ -246,6 +251,7 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
     # The failures of a single step may have been one burst, however long that step was.
     goes_on = len(run) > 1 and until - first.end >= BATCH_SECONDS
     is_lasting = goes_on and until - first.start >= SUSTAINED_GROWTH_SECONDS
+    of_monitors = MONITOR_READS_PER_SECOND if requests is Requests.READS else 0.0
     return Failures(
         requests,
         began=first.start,
@@ -254,4 +260,5 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
         share=min(map(_share, run[:2])),
         key=by_key.most_common(1)[0][0],
         is_lasting=is_lasting and failed >= MIN_FAILURES,
+        may_be_most=min(_share(batch, of_monitors) for batch in run[:2]) > MOST,
     )

@@ -185,9 +185,10 @@ def _requests(window: Window) -> VitalSign:
     if hung := [one.affected.name for one in ongoing if one.witness is Witness.PENDING]:
         return VitalSign("writes", "bad", f"writes through {window.labels(hung)} hang")
     if requests_may_fail(window):
-        return VitalSign(
-            "writes", "unknown", "the last requests failed, but they were too few to tell"
-        )
+        why = "the last requests failed, but they were too few to tell"
+        if not any(one.share > MOST for one in failures(window)):
+            why = "some reads fail, and the others may be those of monitors"
+        return VitalSign("writes", "unknown", why)
     members = _responding(window)
     counted = any(
         _recent(window, member, GRPC_HANDLED, code) is not None
