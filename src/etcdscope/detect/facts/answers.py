@@ -174,8 +174,7 @@ def _call_steps(window: Window, member: str, requests: Requests) -> list[_Step]:
         failed = {key: series[span] for key, series in errors.items() if series.get(span)}
         if failed.get(_DENIED_READ, 0.0) < HEALTH_CHECKS_PER_SECOND * max(span[1] - span[0], 1.0):
             calls -= failed.pop(_DENIED_READ, 0.0)
-        # A call that hangs is counted as started long before it is counted as failed.
-        result.append(_Step(*span, max(calls, sum(failed.values())), failed))
+        result.append(_Step(*span, max(calls, 0.0), failed))
     return result
 
 
@@ -214,7 +213,7 @@ def _batches(by_member: Sequence[list[_Step]]) -> Iterator[list[_Step]]:
     """Yield the steps of all members in batches, the newest first. This empties the lists."""
     while any(by_member):
         batch: list[_Step] = []
-        while any(by_member) and sum(step.calls for step in batch) < BATCH_CALLS:
+        while any(by_member) and _calls(batch) < BATCH_CALLS:
             for steps in filter(None, by_member):
                 newest = steps[-1].end
                 while steps and newest - steps[-1].end < BATCH_SECONDS:
@@ -222,10 +221,29 @@ def _batches(by_member: Sequence[list[_Step]]) -> Iterator[list[_Step]]:
         yield batch
 
 
+def _failed(batch: Sequence[_Step]) -> float:
+    return sum(sum(step.failed.values()) for step in batch)
+
+
+def _calls(batch: Sequence[_Step]) -> float:
+    """A call that hangs is counted as started long before it is counted as failed."""
+    return max(sum(step.calls for step in batch), _failed(batch))
+
+
 def _share(batch: Sequence[_Step], ignored_per_second: float = 0.0) -> float:
-    failed = sum(sum(step.failed.values()) for step in batch)
     calls = sum(step.calls - ignored_per_second * (step.end - step.start) for step in batch)
-    return failed / max(calls, failed) if failed else 0.0
+    return failed / max(calls, failed) if (failed := _failed(batch)) else 0.0
+
+
+def _pooled(batches: Sequence[list[_Step]]) -> list[list[_Step]]:
+    """Join small batches. Among few calls, one that still hangs would distort the share."""
+    pools: list[list[_Step]] = [[]]
+    for batch in batches:
+        pools[-1] += batch
+        if _calls(pools[-1]) >= MIN_FAILURES:
+            pools.append([])
+    *full, rest = pools
+    return [*full[:-1], full[-1] + rest] if full else [rest]
 
 
 def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -> Failures | None:
@@ -257,7 +275,7 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
         began=first.start,
         until=until,
         failed=failed,
-        share=min(map(_share, run[:2])),
+        share=min(map(_share, _pooled(run)[:2])),
         key=by_key.most_common(1)[0][0],
         is_lasting=is_lasting and failed >= MIN_FAILURES,
         may_be_most=min(_share(batch, of_monitors) for batch in run[:2]) > MOST,
