@@ -111,6 +111,8 @@ class _Draft:
             for one in self.record.disruptions
             if one.stops_writes and one.witness not in _LATE
             if one.affected in (sign.affected, CLUSTER)
+            # That one is the sum of the members' pending writes, and no second witness.
+            if (sign.witness, one.witness) != (Witness.PENDING, Witness.MEMBERS)
             if one.requests is Requests.ALL or sign.requests is Requests.WRITES
         )
         if sign.began >= (over_at := max(stops, default=-inf)):
@@ -125,14 +127,18 @@ class _Draft:
             one.until
             for one in known
             if not one.ongoing
-            if one.series == sign.series or (one.affected, one.witness) == (CLUSTER, Witness.AGENT)
+            if one.series == sign.series
+            or (one.affected, one.witness) == (CLUSTER, Witness.AGENT)
+            # The reads that timed out while a member served none were not slow.
+            or (one.affected == sign.affected and one.blocks_writes and sign.harm is Harm.SLOW)
         )
         began = max(sign.began, self.record.began, *earlier)
         return replace(sign, began=began, until=max(sign.until, began))
 
     def _end_of(self, one: Disruption, successor: Disruption | None) -> float:
         """Return when it ended, which may have been before this evaluation or after the last."""
-        if successor:
+        # Counted failures keep their share, although the successor's run reaches back over them.
+        if successor and one.witness is not Witness.COUNTERS:
             return max(min(one.until, successor.began), one.began)
         if one.harm is Harm.UNOBSERVED:
             return self._window.now
