@@ -1,5 +1,7 @@
 """What the last scrapes of /metrics gave, for windows."""
 
+from collections.abc import Sequence
+from itertools import accumulate
 from typing import Any
 
 from tests.detect.windows import Ago, ago, window
@@ -33,3 +35,9 @@ def seen(told: dict[Any, Any] | None = None, **members: dict[Any, Any]) -> Windo
 def closely(*values: float) -> Ago:
     """Return what scrapes a second apart gave, as under zoom."""
     return ago(*((len(values) - i - 0.9, value) for i, value in enumerate(values)))
+
+
+def counter_of(increases: Sequence[float], start: float = 1_000.0) -> Ago:
+    """Return a counter that has grown by so much in each five seconds, oldest first."""
+    values = accumulate(increases, initial=start)
+    return ago(*((0.1 + 5 * (len(increases) - i), value) for i, value in enumerate(values)))

@@ -6,7 +6,7 @@ import functools
 import gzip
 import json
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -204,7 +204,7 @@ class FakeKubernetes:
         return web.json_response(said, status=trouble.status, headers=headers)
 
     async def _list(self, path: str, query: dict[str, str]) -> web.StreamResponse:
-        found = [o for o in self.lists[path] if _selected(o, query.get("labelSelector", ""))]
+        found = [o for o in self.lists[path] if _selected(o, query)]
         start = int(query.get("continue", "0"))
         if start and self.expire_pages:
             self.expire_pages -= 1
@@ -234,7 +234,6 @@ class FakeKubernetes:
         cut = self._cut
         response = web.StreamResponse()
         await response.prepare(request)
-        selector = query.get("labelSelector", "")
         version = int(query.get("resourceVersion") or self.version)
         if "resourceVersion" not in query:  # then a watch begins with all there is
             for one in self.lists[path]:
@@ -247,7 +246,7 @@ class FakeKubernetes:
             for at, where, kind, one in list(self._history):
                 if at > version and where == path:
                     version = at
-                    if kind == "BOOKMARK" or _selected(one, selector):
+                    if kind == "BOOKMARK" or _selected(one, query):
                         await _line(response, kind, one)
             async with self._news:
                 with contextlib.suppress(TimeoutError):
@@ -266,8 +265,11 @@ async def _line(response: web.StreamResponse, kind: str, one: Object) -> None:
     await response.write(json.dumps({"type": kind, "object": one}).encode() + b"\n")
 
 
-def _selected(one: Object, selector: str) -> bool:
-    name, _, value = selector.partition("=")
+def _selected(one: Object, query: Mapping[str, str]) -> bool:
+    field, _, wanted = query.get("fieldSelector", "").partition("=")
+    if field == "metadata.name" and one["metadata"]["name"] != wanted:
+        return False
+    name, _, value = query.get("labelSelector", "").partition("=")
     return not value or (one["metadata"].get("labels") or {}).get(name) == value
 
 

@@ -1,10 +1,20 @@
-"""Whether most requests failed between the last two scrapes of a nearly idle cluster."""
+"""Which requests of etcd's clients fail, by etcd's own counts."""
 
 import pytest
+from tests.detect.scrapes import counter_of
 from tests.detect.windows import ago, window
 
-from etcdscope.detect.facts.answers import requests_may_fail
-from etcdscope.model.signal import GRPC_ERRORS, GRPC_HANDLED, GRPC_STARTED, METRICS_SECONDS
+from etcdscope.detect.facts.answers import failures, requests_may_fail
+from etcdscope.model.signal import (
+    EVENTS_SENT,
+    GRPC_ERRORS,
+    GRPC_HANDLED,
+    GRPC_STARTED,
+    METRICS_SECONDS,
+    WATCH_REQUESTS,
+    WATCH_RESPONSES,
+    WATCHERS,
+)
 
 DENIED_READ = "etcdserverpb.KV/Range/PermissionDenied"
 DENIED_WRITE = "etcdserverpb.KV/Put/PermissionDenied"
@@ -49,3 +59,81 @@ def test_the_reads_of_another_etcdscope_do_not_hide_failing_reads(succeeded, exp
     }
 
     assert requests_may_fail(window({"m1": scrapes, "m2": {}, "m3": {}})) is expected
+
+
+def lasting_failures(steps, signals):
+    """Return the share of each kind of request whose failure lasts."""
+    times = ago(*((age, 0.01) for age, _ in counter_of([0] * steps).values))
+    usual = {METRICS_SECONDS: times, GRPC_HANDLED: {"OK": counter_of([0] * steps)}}
+    found = failures(window({"m1": usual | signals, "m2": {}, "m3": {}}))
+    return {one.requests.value: round(one.share, 2) for one in found if one.is_lasting}
+
+
+@pytest.mark.parametrize(
+    ("started", "failed", "expected"),
+    [
+        pytest.param({"Put": [500] * 6}, {"Put/Unavailable": [500] * 6}, {"writes": 1}, id="busy"),
+        pytest.param({"Put": [1] * 12}, {"Put/Unavailable": [1] * 12}, {"writes": 1}, id="quiet"),
+        pytest.param({"Put": [1] * 9}, {"Put/Unavailable": [1] * 9}, {}, id="too few so far"),
+        pytest.param(
+            {"Put": [1, 0] * 10},
+            {"Put/Unavailable": [0, 1] * 10},
+            {"writes": 1},
+            id="each call fails one scrape after it began",
+        ),
+        pytest.param(
+            {"Put": [10] * 6, "Range": [5000] * 6},
+            {"Put/Unavailable": [10] * 6},
+            {"writes": 1},
+            id="writes fail beside many reads",
+        ),
+        pytest.param(
+            {"Put": [5000] * 6, "Range": [10] * 6},
+            {"Range/Unauthenticated": [10] * 6},
+            {"reads": 1},
+            id="reads fail beside many writes",
+        ),
+        pytest.param({"Txn": [100] * 6}, {"Txn/Internal": [20] * 6}, {"writes": 0.2}, id="a fifth"),
+        pytest.param({"Txn": [100] * 6}, {"Txn/Internal": [5] * 6}, {}, id="retries hide so few"),
+        pytest.param({"Put": [900] * 4}, {"Put/Unavailable": [0, 0, 0, 900]}, {}, id="one burst"),
+        pytest.param({"Put": [90] * 5}, {"Put/Unavailable": [90] * 4 + [0]}, {}, id="over"),
+        pytest.param({"Put": [90] * 6}, {"Put/Canceled": [90] * 6}, {}, id="the client gave up"),
+        pytest.param({"Put": [90] * 6}, {"Put/NotFound": [90] * 6}, {"writes": 1}, id="lost lease"),
+        pytest.param(
+            {"Range": [20] * 12},
+            {"Range/PermissionDenied": [20] * 12},
+            {},
+            id="another etcdscope without a role",
+        ),
+    ],
+)
+def test_each_kind_of_request_is_judged_by_its_own_counts(started, failed, expected):
+    signals = {
+        signal: {f"etcdserverpb.KV/{key}": counter_of(steps) for key, steps in by_key.items()}
+        for signal, by_key in ((GRPC_STARTED, started), (GRPC_ERRORS, failed))
+    }
+
+    assert lasting_failures(len(started[next(iter(started))]), signals) == expected
+
+
+@pytest.mark.parametrize(
+    ("requests", "responses", "events", "watchers", "expected"),
+    [
+        pytest.param(50, 75, 0, 0, {"watches": 1}, id="each is created, cancelled and closed"),
+        pytest.param(50, 50, 0, 0, {}, id="clients close their watches"),
+        pytest.param(50, 550, 500, 10, {}, id="events"),
+        pytest.param(50, 350, 0, 300, {}, id="progress notifications"),
+        pytest.param(0, 300, 0, 0, {}, id="nobody asks for a watch"),
+    ],
+)
+def test_a_watch_was_cancelled_if_nothing_else_explains_a_response(
+    requests, responses, events, watchers, expected
+):
+    signals = {
+        WATCH_REQUESTS: counter_of([requests] * 6),
+        WATCH_RESPONSES: counter_of([responses] * 6),
+        EVENTS_SENT: counter_of([events] * 6),
+        WATCHERS: counter_of([0] * 6, start=float(watchers)),
+    }
+
+    assert lasting_failures(6, signals) == expected
