@@ -97,6 +97,25 @@ async def test_every_argument_of_a_wrong_type_is_a_settings_error(name, value):
             await anext(etcdscope.watch(**arguments))
 
 
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"command_timeout": "5"},
+        {"dial_timeout": "0.5"},
+        {"insecure_skip_tls_verify": "true"},
+        {"insecure_skip_tls_verify": 0},
+        {"kubernetes": 1},
+        {"user": "root", "password": 1234},
+    ],
+    ids=repr,
+)
+def test_values_from_the_environment_or_from_yaml_are_accepted(options):
+    settings = api._settings("127.0.0.1:1", options)
+
+    assert settings.access.endpoints
+    assert bool(settings.kubernetes) is ("kubernetes" in options)
+
+
 def test_an_error_does_not_quote_a_password():
     with pytest.raises(
         etcdscope.SettingsError, match=r"^password has the type bytes; use a string"

@@ -5,7 +5,7 @@
 import asyncio
 import os
 from collections.abc import AsyncGenerator, Sequence
-from typing import TYPE_CHECKING, Final, TypedDict, Unpack
+from typing import TYPE_CHECKING, Final, TypedDict, TypeGuard, Unpack
 
 import msgspec
 
@@ -47,7 +47,11 @@ __all__ = [
 
 _KUBERNETES_OPTIONS: Final = ("kubernetes", "kubeconfig", "context", "namespace")
 _PATH_OPTIONS: Final = ("cacert", "cert", "key", "kubeconfig")
-_BOOLEAN_OPTIONS: Final = ("insecure_skip_tls_verify", "kubernetes")
+# The texts that may stand for a boolean. For `kubernetes`, "false" would count as true.
+_BOOLEAN_WORDS: Final = {
+    "insecure_skip_tls_verify": ("true", "t", "1", "false", "f", "0", ""),
+    "kubernetes": ("true", "yes", "1", ""),
+}
 
 
 class ConnectionOptions(TypedDict, total=False):
@@ -204,17 +208,23 @@ def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions)
 
 
 def _require_types(options: ConnectionOptions) -> None:
+    """Values often come from the environment or from YAML, so "5" is a timeout and 1 is true."""
     for name, value in options.items():
         if value is None:
             continue
         if name.endswith("_timeout"):
-            require_seconds(name, value)
+            require_seconds(name, float(value) if _is_decimal(value) else value)
         elif name in _PATH_OPTIONS:
             require_path(name, value)
-        elif name in _BOOLEAN_OPTIONS:
-            require_type(name, value, bool, "True or False")
-        else:
+        elif name in _BOOLEAN_WORDS:
+            if str(value).lower() not in _BOOLEAN_WORDS[name]:
+                require_type(name, value, int, "True or False")
+        elif not isinstance(value, int):
             require_type(name, value, str, "a string")
+
+
+def _is_decimal(value: object) -> TypeGuard[str]:
+    return isinstance(value, str) and value.replace(".", "", 1).isdecimal()
 
 
 def _is_loop_running() -> bool:
