@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from tests.simulation.cluster import MIB, Counted, SimCluster, SimMember
+from tests.simulation.controllers import SimController
 from tests.simulation.scenario import ScenarioError
 from tests.virtual_time import T0
 
@@ -67,6 +68,7 @@ class SimServer:
     node: str
     dials: tuple[str, ...]
     manifest: bool = True
+    has_apiserver: bool = True
     running: bool = True
     cut: bool = False
     certificate_end: float | None = None
@@ -102,6 +104,7 @@ class SimKubernetes:
         self.nodes: dict[str, SimNode] = {}
         self.servers: dict[str, SimServer] = {}
         self.seats: dict[str, str] = {}  # which member runs on which server
+        self.controllers = list[SimController]()  # none unless a scenario says where they lead
         self.controlled = True  # the node controller acts
         self.unseen: dict[str, str] = {}  # kinds of objects that the API denies to the agent
         self.leaving: dict[str, Leaving] = {}
@@ -165,6 +168,21 @@ class SimKubernetes:
         for server in self.servers.values():
             if server.running:
                 self._serve(server, passed)
+        if self.controllers:
+            writing = self._nodes_with_writes()
+            for controller in self.controllers:
+                controller.advance(now, writing)
+
+    def writing_servers(self) -> list[str]:
+        """Return the nodes whose API server completes writes."""
+        servers = self.servers.values()
+        return [s.node for s in servers if self.writes_through(s) and not self.is_lost(s.node)]
+
+    def _nodes_with_writes(self) -> list[str]:
+        """A controller uses the API server of its node, or any other if that node has none."""
+        writing = self.writing_servers()
+        others = (s.node for s in self.servers.values() if writing and not s.has_apiserver)
+        return [*writing, *(node for node in others if not self.is_lost(node))]
 
     def _serve(self, server: SimServer, passed: float) -> None:
         """Count the requests that the API server sends to etcd for its clients."""
@@ -242,7 +260,8 @@ class SimKubernetes:
             address = self.nodes[server.node].address if server.node in self.nodes else ""
             if not address or self.managed:
                 continue
-            yield self._apiserver_pod(server, address)
+            if server.has_apiserver:
+                yield self._apiserver_pod(server, address)
             member = self.member_on(server.node)
             if member and server.manifest:
                 yield self._etcd_pod(server, member)

@@ -30,6 +30,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_APIS,
     KUBE_ASKED,
     KUBE_BACKUP_JOBS,
+    KUBE_CONTROLLERS,
     KUBE_DENIED,
     KUBE_LEASES,
     KUBE_NAMESPACES,
@@ -65,7 +66,7 @@ class KubernetesResponses:
         """Return the endpoints of the API servers: their nodes, or their addresses if managed."""
         sim, endpoints = self._kubernetes, []
         for server in sim.servers.values():
-            if node := sim.nodes.get(server.node):
+            if server.has_apiserver and (node := sim.nodes.get(server.node)):
                 name = f"{node.address}:6443" if sim.managed else node.name
                 endpoints.append(APISERVER_PREFIX + name)
                 self._servers[endpoints[-1]] = server
@@ -108,6 +109,9 @@ class KubernetesResponses:
         if at - leases.newest > STALL_SECONDS:
             writes = any(sim.writes_through(s) for s in sim.servers.values())
             yield Observation(KUBE_ASKED, "same" if writes else "10.0.0.100 gave no lease in 5 s")
+        if sim.controllers:
+            since = self._watched - T0
+            yield Observation(KUBE_CONTROLLERS, tuple(c.lease(since) for c in sim.controllers))
         yield Observation(KUBE_PODS, tuple(sorted(sim.pods(), key=lambda p: p.name)))
         yield Observation(KUBE_NAMESPACES, Namespaces(30, tuple(sim.leaving.values())))
         yield Observation(KUBE_APIS, Apis(tuple(sim.unavailable.items())))

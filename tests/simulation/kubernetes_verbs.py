@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 
+from tests.simulation.controllers import NAMES, SimController
 from tests.simulation.kubernetes import SimKubernetes, SimNode, SimServer
 from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, value
 from tests.virtual_time import T0
@@ -114,6 +115,20 @@ def _ready(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> No
     node.ready, node.ready_since, node.reason, node.message = "True", event.at, "KubeletReady", ""
 
 
+def _leads(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
+    """The two controllers renew their Leases at different moments."""
+    kubernetes.controllers = [
+        SimController(name, node.name, event.at, tried_at=event.at - 0.7 * number)
+        for number, name in enumerate(NAMES)
+    ]
+
+
+def _restarts_controllers(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
+    for controller in kubernetes.controllers:
+        if controller.node == node.name:
+            controller.stop(event.at)
+
+
 _NODE: Mapping[str, Callable[[SimKubernetes, SimNode, ScenarioEvent], None]] = {
     "deleted": _deleted,
     "joined": _joined,
@@ -121,6 +136,8 @@ _NODE: Mapping[str, Callable[[SimKubernetes, SimNode, ScenarioEvent], None]] = {
     "heard": _silent(False),
     "unready": _unready,
     "ready": _ready,
+    "leads-controllers": _leads,
+    "restarts-controllers": _restarts_controllers,
 }
 
 
@@ -133,6 +150,10 @@ def _apiserver(running: bool) -> Callable[[SimServer, ScenarioEvent], None]:
         server.began = event.at if running else server.began
 
     return switched
+
+
+def _no_apiserver(server: SimServer, event: ScenarioEvent) -> None:
+    server.has_apiserver = server.running = False
 
 
 def _path(cut: bool) -> Callable[[SimServer, ScenarioEvent], None]:
@@ -152,6 +173,7 @@ def _manifest(there: bool) -> Callable[[SimServer, ScenarioEvent], None]:
 _SERVER: Mapping[str, Callable[[SimServer, ScenarioEvent], None]] = {
     "apiserver-stopped": _apiserver(running=False),
     "apiserver-started": _apiserver(running=True),
+    "apiserver-absent": _no_apiserver,
     "apiserver-cut": _path(cut=True),
     "apiserver-connected": _path(cut=False),
     "manifest-gone": _manifest(there=False),

@@ -8,6 +8,7 @@ from itertools import combinations
 from tests.simulation.chat import chat_line
 from tests.simulation.pages import Thread, is_planned, names, threads_of
 from tests.simulation.run import Run
+from tests.simulation.service import KUBERNETES
 from tests.simulation.truth import Fault, Kind
 
 from etcdscope.model.incident import EventKind, Incident
@@ -55,9 +56,14 @@ def message_violations(run: Run, observable: Observable) -> Violations:
 
 
 def a_short_fault_alone_sends_nothing(run: Run) -> Violations:
-    """Three episodes are a problem, and so are two exits in a row, which begin a crash loop."""
+    """Three episodes are a problem, and so are two exits in a row, which begin a crash loop.
+
+    So is a short fault that has ended a controller, or that is an outage of Kubernetes.
+    """
     for thread in threads_of(run.chat):
         at, incident = thread.updates[0]
+        if _has_harmed_kubernetes(run, at):
+            continue
         so_far = [f for f in run.truth.faults if f.start <= at and f.kind is not Kind.AGENT_PAUSED]
         unplanned = [fault for fault in so_far if not is_planned(fault, run.truth)]
         # Another fault ends the grace of planned work.
@@ -107,7 +113,11 @@ def threads_begin_once_and_never_repeat(run: Run) -> Violations:
 
 def threads_end(run: Run) -> Violations:
     last = max((thread.closed_at for thread in threads_of(run.notifications)), default=0.0)
+    # What was over when it was reported gets no end, unless it has returned.
+    over = {message.about.id: message.state.past for _, message in run.chat}
     for thread in threads_of(run.chat):
+        if over[thread.updates[-1][1].id]:
+            continue
         due = last + (END_SECONDS if _is_lasting_outage(thread) else LONGEST_END_SECONDS)
         if due < min(thread.closed_at, run.scenario.end):
             cause = thread.updates[-1][1].cause
@@ -120,6 +130,12 @@ def _wait(fault: Fault) -> float:
 
 def _is_short(fault: Fault, now: float) -> bool:
     return min(fault.end, now) - fault.start < SHORT_SHARE * _wait(fault)
+
+
+def _has_harmed_kubernetes(run: Run, now: float) -> bool:
+    service, shortest = run.truth.service, SHORT_SHARE * WAIT_SECONDS[Kind.NO_QUORUM]
+    has_stopped = any(end - start >= shortest for start, end in service.during(KUBERNETES, 0, now))
+    return has_stopped or any(at <= now for at, _ in service.exits)
 
 
 def _has_returned(fault: Fault, faults: Sequence[Fault]) -> bool:

@@ -8,6 +8,7 @@ from math import inf
 
 from tests.simulation.agent import Shown
 from tests.simulation.causes import ABSENT, BAD_THROUGH, HIDDEN_BY, right_causes
+from tests.simulation.impact_rules import IMPACT_RULES
 from tests.simulation.message_rules import Observable, message_violations
 from tests.simulation.pages import (
     RESTART_LOOP_STOPS,
@@ -370,7 +371,7 @@ DIAGNOSIS_RULES: Sequence[Rule] = (
     recordings_replay_to_the_same_events,
     the_agent_logs_no_error,
 )
-RULES = (*DIAGNOSIS_RULES, people_get_what_matters)
+RULES = (*DIAGNOSIS_RULES, people_get_what_matters, *IMPACT_RULES)
 
 
 def _is_scraped(run: Run) -> bool:

@@ -21,6 +21,7 @@ from tests.virtual_time import T0, VirtualLoop
 
 from etcdscope.app.replaying import Replayer, replay
 from etcdscope.diagnose.step import State
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.incident import Event
 from etcdscope.model.reading import Reading
 from etcdscope.sinks.notification import Notification
@@ -44,7 +45,8 @@ class Run:
     ``notifications``: of a receiver without waits. ``chat``: of one with the default policy.
     ``errors``: what the agent logged as an error.
     ``past``: what the history shows for some moments. ``replayed``: the events of each process's
-    recording, or in a fleet of the history. Both are filled only if the run was reviewed.
+    recording, or in a fleet of the history. ``stored``: the service record in the history. These
+    three are filled only if the run was reviewed.
     """
 
     scenario: Scenario
@@ -57,6 +59,7 @@ class Run:
     chat: Sequence[tuple[float, Notification]] = ()
     past: list[Shown] = field(default_factory=list)
     replayed: list[tuple[Process, list[Event]]] = field(default_factory=list)
+    stored: ServiceRecord | None = None
 
     @property
     def events(self) -> list[Event]:
@@ -82,6 +85,7 @@ def run_scenario(scenario: Scenario, *, review: bool = False, until: Until | Non
         if review:
             runner.run(_look_back(run, agent))
             runner.run(_replay(run, agent))
+            run.stored = runner.run(_stored_record(agent))
     return run
 
 
@@ -164,6 +168,12 @@ async def _look_back(run: Run, agent: Agent) -> None:
                 run.past.append(
                     Shown(at, at, state.verdict, tuple(sorted(i.id for i in incidents)))
                 )
+
+
+async def _stored_record(agent: Agent) -> ServiceRecord:
+    async with Archive.open(agent.data_dir) as archive:
+        names = await archive.clusters()
+        return ServiceRecord.joined([await archive.record(name, 0.0, inf) for name in names])
 
 
 async def _replay(run: Run, agent: Agent) -> None:

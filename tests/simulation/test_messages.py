@@ -69,7 +69,10 @@ def test_the_rules_notice_each_kind_of_mistake():
     other = at + 1, replace(start, incident=replace(start.about, id="other"))
     assert kinds(*run.chat) == set()
     assert kinds() == {"no-message crashed"}
-    assert kinds((8, start), (ended_at, end)) == {"needless-message member-down"}
+    assert kinds((8, start), (ended_at, end)) == {
+        "needless-message member-down",
+        "false-sentence no-write",  # it has not lasted a minute yet
+    }
     assert kinds((at, start), (85, end)) == {"early-end crashed"}
     assert kinds((at, start)) == {"no-end member-down"}
     assert kinds(*run.chat, (ended_at, end)) == {"broken-thread"}

@@ -22,7 +22,9 @@ def test_no_impact_says_that_deployments_work_while_nothing_can_be_written():
     )
 
     before = next(shown for shown in run.shown if shown.at > 35)
-    assert any("deployments are not affected" in impact for impact in before.impacts)
+    (impact,) = before.impacts
+    assert "API server cp-2 has completed no write" in impact
+    assert "nothing can be deployed" not in impact
     assert run.shown[-1].impacts
     assert all("nothing can be deployed" in impact for impact in run.shown[-1].impacts)
 

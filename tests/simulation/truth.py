@@ -9,6 +9,7 @@ from tests.simulation.cluster import Process, SimCluster, SimMember, quorum
 from tests.simulation.kubernetes import SimKubernetes, SimServer
 from tests.simulation.rights import User
 from tests.simulation.scenario import Scenario
+from tests.simulation.service import ServiceTruth
 
 from etcdscope.model.source import SourceName
 
@@ -107,6 +108,7 @@ class Truth:
     ) -> None:
         self._kubernetes = kubernetes
         self._local = cluster.members.get(beside)  # if set, the agent reaches no other member
+        self.service = ServiceTruth(cluster, kubernetes)
         self.faults: list[Fault] = []
         self.lacks: list[Fault] = []
         # The start and end of each stall that `lag=` causes. Unlike a pause, it hides no fault.
@@ -176,7 +178,7 @@ class Truth:
 
 def _faults_on(server: SimServer, *, silent: bool) -> list[Kind]:
     present = {
-        Kind.APISERVER_DOWN: not server.running,
+        Kind.APISERVER_DOWN: server.has_apiserver and not server.running,
         Kind.APISERVER_CUT: server.cut,
         Kind.UNDECRYPTABLE: server.undecryptable > 0,
         Kind.KUBELET_STOPPED: silent and server.running and not server.cut,

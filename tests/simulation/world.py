@@ -78,6 +78,7 @@ class World:
             self.kubernetes.advance(now, STEP_SECONDS)
         if self.prometheus:
             self.prometheus.advance(now)
+        self.truth.service.observe()
         if may_change:
             self.truth.observe()
         if (lag := self.cluster.agent_lag) and now >= self._next_lag_at:
