@@ -30,7 +30,12 @@ from etcdscope.model.finding import CLUSTER, Subject
 from etcdscope.model.reading import Failure, quantile
 from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_HANDLED, GRPC_STARTED, PROCESS_START, WATCH_STREAMS
-from etcdscope.model.signal_kubernetes import APISERVER_ETCD_SECONDS, APISERVER_HEALTH, KUBE_LEASES
+from etcdscope.model.signal_kubernetes import (
+    APISERVER_ETCD_SECONDS,
+    APISERVER_HEALTH,
+    KUBE_LEASES,
+    KUBERNETES,
+)
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
@@ -166,7 +171,8 @@ def _pause_in_writes(window: Window, endpoint: str) -> tuple[float, float] | Non
             since = max(arrived, default=min(step.start for step in steps))
             return since, max(step.end for step in steps)
     leases = kubernetes_fact(window, KUBE_LEASES, Leases)
-    return (leases.newest, window.now) if leases and leases.total else None
+    read_at = window.columns(KUBERNETES, KUBE_LEASES).newest.at
+    return (leases.newest, read_at) if leases and leases.total else None
 
 
 def _by_counters(window: Window, endpoint: str) -> Iterator[Disruption]:

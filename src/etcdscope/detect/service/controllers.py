@@ -89,5 +89,7 @@ def _last_renewal(disruption: Disruption, lease: ControllerLease) -> float:
     if disruption.stops_writes and disruption.seconds >= CLIENT_TIMEOUT_SECONDS:
         return min(disruption.until, disruption.began + lease.duration)
     is_slow = disruption.harm is Harm.SLOW and disruption.latency >= SLOW_ENOUGH_SECONDS
-    hinders = is_slow or disruption.harm in (Harm.PARTLY_FAILING, Harm.STALLED)
+    # Counters spread the errors of an election over the whole time between two scrapes.
+    fails_long = disruption.share * disruption.seconds >= CLIENT_TIMEOUT_SECONDS
+    hinders = is_slow or fails_long or disruption.harm is Harm.STALLED
     return disruption.until if hinders else 0.0
