@@ -76,14 +76,12 @@ def test_a_short_stall_that_ended_the_controllers_sends_one_message(stall):
     assert not violations(stall)
 
 
-@pytest.mark.nightly
 def test_a_planned_restart_of_the_controllers_sends_nothing():
     run = simulated("controllers-restarted")
 
     assert not run.chat
-    assert not any(
-        d.ended_a_controller for e in run.events if e.incident for d in e.incident.disruptions
-    )
+    found = [d for event in run.events if event.incident for d in event.incident.disruptions]
+    assert not [one for one in found if one.ended_a_controller or one.is_outage]
     assert not violations(run)
 
 
