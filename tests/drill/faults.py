@@ -263,6 +263,20 @@ async def slow_disk(site):
     return Damage((host,))
 
 
+@drill(Setup(small_host=True, from_chat=True), causes=["disk-shared", "disk-hung"])
+async def disk_neighbour(site):
+    """A log shipper keeps the disk of a member busy."""
+    await site.lab.fault("disk-hog", "m1")
+    return Damage((site.hosts["m1"],))
+
+
+@drill(Setup(small_host=True, from_chat=True), causes=["cpu-starved", "member-frozen"])
+async def cpu_neighbour(site):
+    """A build takes the core of a member."""
+    await site.lab.fault("cpu-hog", "m1")
+    return Damage((site.hosts["m1"],))
+
+
 @drill(Setup(tls=True), causes=["certificate-expired"])
 async def certificate_expired(site):
     """The certificates of all members expire."""

@@ -1,13 +1,16 @@
 """The host of one member, with what systemd and the process list would do there."""
 
 import asyncio
+import re
 import shlex
 import shutil
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from tests.deadline import HANG_S
 
 from etcdscope_lab.cluster import Fault, Lab, LabError, LabMember
+from etcdscope_lab.faults.cgroups import Cgroup
 
 
 @dataclass
@@ -71,6 +74,10 @@ class Host:
                 return "exit 0"
             case ["systemctl", "list-units", *_]:
                 return shlex.join(("printf", r"%s.service\n", *self.units))
+            case ["systemctl", "set-property", "--runtime", unit, *properties]:
+                # The stand-in loses the quotes around a value with a space.
+                pairs = re.findall(r"(\w+)=(.*?)(?= \w+=|$)", " ".join(properties))
+                return self._set_properties(unit, dict(pairs))
             case ["systemctl", verb, unit, *flags] if unit in self.units:
                 return await self._systemctl(
                     verb, self.units[unit], waits="--no-block" not in flags
@@ -79,6 +86,26 @@ class Host:
                 lines = flags[flags.index("-n") + 1] if "-n" in flags else "+1"
                 return shlex.join(("tail", "-n", lines, str(self.units[unit].log_path)))
         return ""
+
+    def _set_properties(self, unit, properties):
+        """Write to the cgroup of a neighbour on a small host."""
+        group = Cgroup.slice_of(self.lab, self.name).child(f"{unit}.service")
+        if not group.directory("cpu").exists():
+            return error(f"Unit {unit}.service not found.")
+        for name, value in properties.items():
+            match name, value.split():
+                case "CPUWeight", [weight]:
+                    group.set_cpu_weight(int(weight))
+                case "CPUQuota", [percent]:
+                    group.limit_cpu(int(percent.removesuffix("%")) / 100)
+                case "IOWriteBandwidthMax", [disk, rate]:
+                    number = Path("/sys/block", Path(disk).name, "dev").read_text().strip()
+                    group.limit_disk(number, "write_bps", 1000 * int(rate.removesuffix("K")))
+                    for pid in (group.directory("cpu") / "cgroup.procs").read_text().split():
+                        (group.directory("blkio") / "cgroup.procs").write_text(pid)
+                case _:
+                    return error(f"The drill cannot play the property {name}={value}.")
+        return "exit 0"
 
     def _play_process_list(self, words):
         pids = ",".join(str(member.pid) for member in self.units.values() if member.pid)

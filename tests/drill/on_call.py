@@ -49,6 +49,10 @@ class OnCall:
         if result.code == 0:  # only an agent sees an event of the past
             self._check = f"etcdscope check --agent {AGENT}"
             result = await self._first_look()
+            # The agent needs some seconds to confirm what the step in the chat has done.
+            while result.code != 0 and self.commands and self._is_patient():
+                await asyncio.sleep(READING_S)
+                result = await self._first_look()
         if result.code == 0 and self.commands:  # the step in the chat was enough
             return
         if result.code == 0:
@@ -72,10 +76,13 @@ class OnCall:
             advice = first_advice(result.output)
             if result.code == 0 or (advice and advice.steps != followed.steps):
                 return result
-            if time.monotonic() > self.last_step_at + PATIENCE_S:
+            if not self._is_patient():
                 headline = " ".join(result.output.split())[:200]
                 raise Failed(f"The steps have not repaired it: {headline}")
             await asyncio.sleep(READING_S)
+
+    def _is_patient(self):
+        return time.monotonic() <= self.last_step_at + PATIENCE_S
 
     async def _first_look(self):
         """Read the short text, and the long one only if that has something for this case."""

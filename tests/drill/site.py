@@ -38,6 +38,7 @@ class Setup:
     ``beside``: what the other etcd nearby serves. The "main cluster" runs on the same hosts, under
         the unit etcd. The agent and `check` get the kubeconfig of the "API server".
     ``programs``: what the steps need besides the usual ones.
+    ``small_host``: m1 has a core, memory and a volume that a neighbour can use up.
     """
 
     etcd: str = SERIES
@@ -52,6 +53,7 @@ class Setup:
     quota_bytes: int | None = None
     agent_flags: tuple[str, ...] = ()
     programs: tuple[str, ...] = ()
+    small_host: bool = False
 
     def __str__(self):
         cluster = {"TLS": self.tls, "authentication": self.auth, "Kubernetes": self.kubernetes}
@@ -91,6 +93,8 @@ class Site:
             site = cls(setup, lab, chat, stack)
             site._home.mkdir()
             programs.install(setup, site._bin)
+            if setup.small_host:
+                await lab.fault("small-host", "m1")
             if setup.kubernetes:
                 await site._start_kubernetes()
             if setup.beside:
