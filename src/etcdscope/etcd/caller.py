@@ -9,8 +9,8 @@ A bulk connection is a separate HTTP/2 connection that is not shared with the re
 import asyncio
 import re
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, closing, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from functools import cache
 from typing import Self, TypeVar
 
@@ -334,17 +334,7 @@ class Caller:
                 raise
 
     async def _send(self, rpc: Method, request: Message, deadline: float) -> Message:
-        self.counts.started[rpc.path] += 1
-        try:
-            response = await self._send_by_transport(rpc, request, deadline)
-        except EtcdError as error:
-            self.counts.failed[rpc.path] += 1
-            if "mvcc: required revision" in error.code:
-                self.counts.out_of_range[rpc.path] += 1
-            raise
-        except asyncio.CancelledError:  # as by a probe's timeout; etcd counts that as an error
-            self.counts.failed[rpc.path] += 1
-            raise
+        response = await self._send_by_transport(rpc, request, deadline)
         size = len(response) if isinstance(response, bytes) else response.ByteSize()
         self.counts.received_bytes[rpc.path] += size
         return response
@@ -380,11 +370,28 @@ class Caller:
         return response
 
     async def _send_grpc(self, rpc: Method, request: Message, deadline: float) -> Message:
-        return await self._channel.unary(rpc, request, self._metadata, deadline)
+        with self._counted(rpc):
+            return await self._channel.unary(rpc, request, self._metadata, deadline)
 
     async def _send_gateway(self, rpc: Method, request: Message, deadline: float) -> Message:
-        async with self._timeout(deadline):
-            return await self._gateway.unary(rpc, request, self.token)
+        with self._counted(rpc):
+            async with self._timeout(deadline):
+                return await self._gateway.unary(rpc, request, self.token)
+
+    @contextmanager
+    def _counted(self, rpc: Method) -> Iterator[None]:
+        """Count each attempt, as etcd does. A call whose deadline etcd enforces is sent twice."""
+        self.counts.started[rpc.path] += 1
+        try:
+            yield
+        except EtcdError as error:
+            self.counts.failed[rpc.path] += 1
+            if "mvcc: required revision" in error.code:
+                self.counts.out_of_range[rpc.path] += 1
+            raise
+        except asyncio.CancelledError:  # as by a probe's timeout; etcd counts that as an error
+            self.counts.failed[rpc.path] += 1
+            raise
 
     @asynccontextmanager
     async def _timeout(self, deadline: float) -> AsyncIterator[None]:

@@ -99,6 +99,7 @@ class PrebuiltRequest:
         if self._pending:
             (connection, stream), self._pending = self._pending, None
             connection.cancel(stream, MAX_REPLY_BYTES)
+            self._caller.counts.failed[self._rpc.path] += 1
             connection.flush()
 
     def _ended(self, stream: _BeatStream, error: BaseException | None) -> None:
