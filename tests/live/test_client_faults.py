@@ -3,7 +3,7 @@
 import asyncio
 import re
 import time
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 from bench.impact.agent import command, serving, until
@@ -14,7 +14,7 @@ from etcdscope_lab.access import flags_of
 from etcdscope_lab.applications.credentials import TokensForgotten
 from etcdscope_lab.applications.harmless import ComparesFail, EventsExpire
 from etcdscope_lab.applications.requests import ValuesTooLarge
-from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.cluster import Lab, LabError, LabSpec
 from etcdscope_lab.faults.applications import APPLICATIONS
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.timeout(900)]
@@ -108,6 +108,32 @@ async def test_failing_clients_get_a_true_message_and_no_healthy_check(kind, rat
         assert agent.incidents, "the webhook has got no incident"
         assert await until(agent.has_resolved_all, RESOLVED_WITHIN_S), agent.incidents
         assert not failed_share(application, kind.failing, repaired + 1)
+
+
+async def test_our_own_timed_out_reads_on_a_slow_follower_are_no_failing_clients(tmp_path):
+    """The follower's writes succeed after more than the second that the agent's reads wait."""
+
+    async def write(lab, member):
+        with suppress(LabError):
+            await lab.call("kv/put", member=member.name, key="YQ==")
+            return True
+        return False
+
+    async with (
+        Lab.start(LabSpec(3, SERIES, "loopback")) as lab,
+        serving(tmp_path, flags_of(lab)) as agent,
+    ):
+        await asyncio.sleep(WARM_S)
+        await lab.fault("slow-disk", "follower")
+        writes, deadline = [], time.time() + MESSAGE_WITHIN_S
+        while not agent.chat and time.time() < deadline:
+            writes += (asyncio.create_task(write(lab, member)) for member in lab.members)
+            await asyncio.sleep(0.4)
+
+        assert all(await asyncio.gather(*writes))
+        (message,) = map(str, agent.chat)
+        assert "warning" in message
+        assert not re.search(r"reads (have )?fail|served no request", message), message
 
 
 async def assert_quiet(agent, flags):

@@ -38,8 +38,10 @@ SLOW_WRITE_SECONDS: Final = 0.1
 # two continents.
 SLOW_READ_SECONDS: Final = 0.25
 SLOW_READS_IN_A_ROW: Final = 3
-# The agent gives up on a read after this time.
-READ_TIMEOUT_SECONDS: Final = 1.4
+# A read of the agent that has timed out has taken this long at least.
+READ_TIMEOUT_SECONDS: Final = 1.0
+# A member that has applied an entry within this time is still working.
+APPLYING_SECONDS: Final = 3.0
 # A member that starts again is neither known to serve nor known to fail for some seconds.
 UNDECIDED_SECONDS: Final = 10.0
 # A quiet cluster may write nothing between two scrapes. Its last fsyncs count for this long.
@@ -127,17 +129,32 @@ def _of_member(window: Window, member: str) -> "partial[Disruption]":
 
 
 def _by_status(window: Window, member: str, record: ServiceRecord) -> Disruption | None:
-    one, made = status(window, member), _of_member(window, member)
+    one, made, affected = status(window, member), _of_member(window, member), Subject.member(member)
+    if one.service is Service.NOT_AT_ALL and _is_only_late(window, member):
+        slow = made(Requests.ALL, Harm.SLOW, Witness.READS, one.unserved_since, window.now)
+        return replace(slow, latency=READ_TIMEOUT_SECONDS)
     if one.service is Service.NOT_AT_ALL:
         began = min(one.unserved_since, _last_completion(window, member), window.now)
         refuses = one.condition in _REFUSING or _lacks_voters(window)
         harm = _harm_of_stop(window, began, refuses=refuses)
-        reason = "" if one.condition is Condition.SERVING else one.condition.value
+        is_back = one.condition is Condition.STARTING and _still_undecided(window, record, affected)
+        reason = "" if one.condition is Condition.SERVING or is_back else one.condition.value
         return made(Requests.ALL, harm, Witness.STATUS, began, window.now, reason=reason)
     if one.service is not Service.UNKNOWN:
         return None
-    undecided = _still_undecided(window, record, Subject.member(member))
+    undecided = _still_undecided(window, record, affected)
     return undecided or made(Requests.ALL, Harm.UNOBSERVED, Witness.AGENT, window.now, window.now)
+
+
+def _is_only_late(window: Window, member: str) -> bool:
+    """Return whether the agent's reads time out on a member that keeps applying entries.
+
+    Its clients wait longer than the agent. If their writes fail too, etcd's counts show it.
+    """
+    if status(window, member).condition is not Condition.SERVING or outage_since(window) != inf:
+        return False
+    applied = window.numbers(member, APPLIED_INDEX, over=APPLYING_SECONDS)
+    return not window.through_prometheus and len(set(applied)) > 1
 
 
 def _last_completion(window: Window, member: str) -> float:

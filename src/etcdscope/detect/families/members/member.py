@@ -107,7 +107,7 @@ _REPLACE_MACHINE = alternative(remedy(Procedure.REPLACE_MACHINE, _MACHINE_LOST, 
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="If clients use only this member, they fail.",
+    impact="Clients that cannot use another member fail.",
     impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(*_START_AGAIN, *_REPLACE),
     runbook_variants={
