@@ -35,7 +35,11 @@ def impact_text(disruptions: Sequence[Disruption], *, over: bool = False) -> str
 
 
 def impact_sentences(
-    disruptions: Sequence[Disruption], *, over: bool = False, limit: int | None = None
+    disruptions: Sequence[Disruption],
+    *,
+    over: bool = False,
+    limit: int | None = None,
+    with_gaps: bool = True,
 ) -> list[str]:
     """Return what clients got, the gravest first; nothing if the record holds nothing."""
     found, say = harmful(disruptions), _Speaker(over)
@@ -51,7 +55,11 @@ def impact_sentences(
         *say.errors(one for one in found if one.affected.kind == "apiserver"),
         *say.stalls(found),
     ]
-    return [*of_requests[:limit], *say.controllers(found), *say.gaps(disruptions)]
+    return [
+        *of_requests[:limit],
+        *say.controllers(found),
+        *say.gaps(disruptions if with_gaps else ()),
+    ]
 
 
 def controller_names(disruptions: Iterable[Disruption]) -> str:
@@ -100,9 +108,22 @@ def effect_on_some(disruptions: Iterable[Disruption], service: str) -> MeasuredE
 def past_effect(disruptions: Sequence[Disruption]) -> Clause | None:
     """Return what is worth a title although it is over: an outage, or a controller's end."""
     if stopped := outages(one for one in disruptions if one.witness is not Witness.COUNTERS):
-        said = f"{_service_name(stopped)} could not save changes for {length(stopped.seconds)}"
+        how_long = _outage_length(stopped, disruptions)
+        said = f"{_service_name(stopped)} could not save changes for {how_long}"
         return Clause(said, said)
     return Clause(said, said) if (said := lost_leadership(disruptions)) else None
+
+
+def _outage_length(total: Total, disruptions: Sequence[Disruption]) -> str:
+    """An outage may have gone on during a gap in the record that adjoins it."""
+    may_be_longer = any(
+        gap.seconds >= ALIKE_SECONDS
+        and gap.began - ALIKE_SECONDS <= end
+        and gap.until + ALIKE_SECONDS >= begin
+        for gap in unobserved(disruptions).parts
+        for begin, end in total.periods
+    )
+    return "at least " * may_be_longer + length(total.seconds)
 
 
 def _being(subject: str, state: str) -> Clause:
@@ -155,13 +176,14 @@ class _Speaker:
         if not (total := outages(stops)):
             return
         name, times = _service_name(total), len(separate_outages(stops))
+        how_long = _outage_length(total, disruptions)
         if times > 1:
             last = " The last one goes on." * self._goes_on(total)
             yield f"{name} could not save changes {self._for(total)}, in {times} outages.{last}"
         elif self._goes_on(total):
-            yield f"{name} has been unable to save changes for {length(total.seconds)}."
+            yield f"{name} has been unable to save changes for {how_long}."
         else:
-            yield f"{name} could not save changes for {length(total.seconds)}."
+            yield f"{name} could not save changes for {how_long}."
 
     def errors(self, disruptions: Iterable[Disruption]) -> Iterator[str]:
         counted = defaultdict[tuple[object, Requests], list[Disruption]](list)

@@ -9,7 +9,7 @@ from typing import Final
 from etcdscope.model.disruption import Interval
 from etcdscope.model.episode import DEFAULT_WAITS
 from etcdscope.model.finding import Severity
-from etcdscope.model.impact import harmful, outages, within
+from etcdscope.model.impact import outages, within
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
 from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.text.formatting import count, duration, elapsed, length, moment, share, size
@@ -48,7 +48,7 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         yield HeadingBlock(3, "Availability")
         yield from availability_of(cluster, cluster.span, zone)
         if measured := impact_sentences(
-            within(harmful(cluster.disruptions), cluster.span), over=True
+            within(cluster.disruptions, cluster.span), over=True, with_gaps=False
         ):
             yield HeadingBlock(3, "What clients got")
             yield ListBlock([Step(sentence) for sentence in measured])

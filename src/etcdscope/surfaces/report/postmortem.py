@@ -7,9 +7,11 @@ from datetime import tzinfo
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.disruption import Interval
+from etcdscope.model.disruption import Interval, ServiceRecord
+from etcdscope.model.impact import outages, separate_outages
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
 from etcdscope.model.public.retrospect import began_at, lasted
+from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import (
     certainty,
     duration,
@@ -88,6 +90,7 @@ async def read_postmortem(
     shown = picture_span(worst, now)
     verdicts = await stored_verdicts(archive, cluster.keys, shown)
     record = await record_of(archive, cluster, (shown.begin, shown.end))
+    worst = _with_end_of_outage(worst, record)
     events = await events_of(archive, cluster, incident)
     course = await read_course(worst, events, record, verdicts, now, draw)
     timeline = [(one.at, one.say) for one in course.moments if not one.restates]
@@ -101,11 +104,20 @@ async def read_postmortem(
     return Postmortem(worst, history, tuple(timeline), course.ended_by, picture)
 
 
+def _with_end_of_outage(incident: Incident, record: ServiceRecord) -> Incident:
+    """An incident that stays open after its outage has no event that states the end."""
+    began = incident.outage_began_at
+    if not began or incident.outage_ended_at or outages(record.disruptions).ongoing:
+        return incident
+    ends = (end for _, end in separate_outages(record.disruptions) if end >= began)
+    return replace(incident, outage_ended_at=next(ends, None))
+
+
 def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     incident, cluster, picture = postmortem.incident, postmortem.cluster, postmortem.picture
     marked = (incident.since, incident.closed_at or cluster.span[1])
     yield HeadingBlock(1, f"Incident report: {incident.cause} in cluster {cluster.name}")
-    yield f"{incident.title}."
+    yield f"{incident.worded.past if incident.outage_ended_at else incident.title}."
     yield ListBlock([Step(fact) for fact in _facts(incident, zone)])
     yield from _picture(picture, marked)
     yield HeadingBlock(2, "Impact")
@@ -118,7 +130,8 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     yield from availability_of(cluster, (began_at(incident), marked[1]), zone)
     yield HeadingBlock(2, "Timeline")
     rows = [
-        (timestamp(at, zone), _after(at - incident.since), text) for at, text in postmortem.timeline
+        (timestamp(at, zone), _after(at - began_at(incident)), text)
+        for at, text in postmortem.timeline
     ]
     yield TableBlock(("Time", "After", "Event"), rows)
     if postmortem.ended_by:

@@ -13,7 +13,7 @@ from typing import Final
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.contract import evidence_object
-from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.public.retrospect import began_at, lasted
 from etcdscope.model.records import replace
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import elapsed, join_with_and, member_name, subject_label
@@ -104,8 +104,9 @@ _Version = tuple[float, EventKind, Incident]
 
 def _beginning(incident: Incident, versions: Sequence[_Version]) -> Iterator[MomentObject]:
     subject = subject_label(incident.subject, incident.names)
-    is_prompt = incident.opened_at - incident.since < TOGETHER_SECONDS
-    yield _moment(incident.since, "first-sign", f"First symptom on {subject}.", restates=is_prompt)
+    began = began_at(incident)
+    is_prompt = incident.opened_at - began < TOGETHER_SECONDS
+    yield _moment(began, "first-sign", f"First symptom on {subject}.", restates=is_prompt)
     for at, kind, one in versions or [(incident.opened_at, EventKind.OPENED, incident)]:
         if kind is EventKind.OPENED:
             say = f"Reported as {_SEVERITIES[one.severity]}. {_gist(one)}"

@@ -85,7 +85,7 @@ function marksOf(incident, sent) {
   /** @type {[string, number | null][]} */
   const times = [
     ["began", unix(incident.since)],
-    ["ended", incident.until ? unix(incident.until) : null],
+    ["closed", incident.until ? unix(incident.until) : null],
     ["notified", messages.length ? Math.min(...messages) : null],
   ];
   return times.flatMap(([kind, at]) => (at ? [{ kind, at, text: `${kind} ${clock(at)}` }] : []));
