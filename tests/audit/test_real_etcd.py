@@ -233,7 +233,7 @@ def test_the_secrets_are_to_be_rewritten_in_the_audited_cluster_as_the_same_user
         main(["audit", *member.access, f"--kubeconfig={path}", "--as=jo"])
 
     printed = " ".join(capsys.readouterr().out.split())
-    assert printed.count(f"kubectl --kubeconfig {path} --as=jo ") == 2
+    assert printed.count(f"kubectl --kubeconfig {path} --context lab --as=jo ") == 2
 
 
 def test_a_damaged_snapshot_does_not_pass(member, audit):

@@ -50,6 +50,20 @@ def add_access_to_culprits(objects):
                     ports.insert(ports.index(talos) + 1, kubelet)
 
 
+def add_leases_of_controllers(objects):
+    roles = (one for one in objects if one["kind"] == "Role")
+    for role in (one for one in roles if one["metadata"]["namespace"] == "kube-system"):
+        if role["rules"][0]["resources"] == ["pods"] and "watch" in role["rules"][0]["verbs"]:
+            role["rules"].append(
+                {
+                    "apiGroups": ["coordination.k8s.io"],
+                    "resources": ["leases"],
+                    "resourceNames": ["kube-scheduler", "kube-controller-manager"],
+                    "verbs": ["list", "watch"],
+                }
+            )
+
+
 def move_temporary_files(objects):
     spec = pod(objects)
     (container,) = spec["containers"]
@@ -91,6 +105,7 @@ def test_objects_are_unchanged(released, values, tmp_path):
             connect_the_pair(expected)
     if version["version"] in ("0.3.0", "0.4.0", "0.5.0", "0.6.0"):
         add_access_to_culprits(expected)
+        add_leases_of_controllers(expected)
 
     def upgraded():
         objects = chart(values, source=today).objects

@@ -84,8 +84,10 @@ async def requests(folder: Path, *, managed: bool) -> list[str]:
                         await source.read(at, RECORDED_AT)
             lists = ListClientsSource(opened.client, lambda: [opened.server])
             await lists.read(LISTS_ENDPOINT, RECORDED_AT)
-            await until(lambda: sum(one.startswith("watch:") for one in api.asked) >= 6)
-    return api.asked
+            await until(lambda: sum(one.startswith("watch:") for one in api.asked) >= 8)
+    # The authorizer takes a name also from the field selector of a list or a watch.
+    by_name = (f"{'' if ':' in what else 'list:'}{what}/{name}" for what, name in api.selected)
+    return [*api.asked, *by_name]
 
 
 @pytest.mark.system

@@ -65,6 +65,7 @@ class FakeKubernetes:
     created: list[Object] = field(default_factory=list)
     waiting: str = ""
     asked: list[str] = field(default_factory=list)
+    selected: list[tuple[str, str]] = field(default_factory=list)  # a request, and its object
     queries: list[dict[str, str]] = field(default_factory=list)
     url: str = ""
     version: int = 30_000
@@ -128,6 +129,8 @@ class FakeKubernetes:
         verb = "watch" if query.get("watch") else _VERBS.get(request.method, "")
         what = f"{verb}:{path}" if verb else path
         self.asked.append(what)
+        if name := query.get("fieldSelector", "").partition("metadata.name=")[2]:
+            self.selected.append((what, name))
         self.queries.append(query)
         if (response := await self._troubled(what)) is not None:
             return response

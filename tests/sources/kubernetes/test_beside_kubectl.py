@@ -143,7 +143,7 @@ async def test_the_flags_and_a_printed_command_impersonate_the_same_user(tmp_pat
         flags = api.flags({"token": "t", "as": "guest", "as-groups": ["a"], "as-uid": "1"}, *more)
         assert await api.kubectl(flags) == 0
         await api.etcdscope(flags)
-        assert await api.kubectl(_kubectl_flags(kubernetes_settings(*flags), {})) == 0
+        assert await api.kubectl(_kubectl_flags(kubernetes_settings(*flags), "", {})) == 0
 
     theirs, ours, printed = api.logins
     assert ours == theirs == printed
