@@ -29,6 +29,8 @@ from etcdscope.model.signal import (
     HOST_VIEW,
     PROC_WRITTEN,
     WAL_FSYNC,
+    WRITER,
+    WRITER_RATE,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import duration, size
@@ -133,6 +135,7 @@ def _shared_disk_finding(
 ) -> Finding:
     """Return one finding for all members on the same disk."""
     worst = max(contentions, key=lambda c: c.fsync_p50_seconds)
+    process = "/".join((worst.writer.owner.name, *map(str, worst.writer.pids[:1])))
     disk = window.string(worst.member, DISK_NAME) or "the disk"
     members = window.labels(c.member for c in contentions)
     etcd_write_rate = host_rate(window, worst.member, PROC_WRITTEN)
@@ -144,6 +147,10 @@ def _shared_disk_finding(
         f" {consumer_label(worst.writer)} writes {size(worst.writer.amount)}/s to it",
         without_none(
             shortage_evidence(worst.shortage),
+            window.evidence(worst.member, WRITER, process, says=f"also writes to {disk}"),
+            window.evidence(
+                worst.member, WRITER_RATE, round(worst.writer.amount), limit=limits["bytes"]
+            ),
             *(
                 window.evidence(
                     c.member,
