@@ -44,6 +44,8 @@ MAX_COUNT_INTERVAL_SECONDS = 135.0
 # A read waits up to 3 s for the cache (blockTimeout in the cacher), then falls back to etcd.
 SLOW_CACHE_WAIT_SECONDS = 2.0
 _MIN_READS = 10.0
+# After an API server has lost etcd, its counts of objects can be 0 for this long.
+RECOUNT_SECONDS = 150.0
 
 
 def cached_revision(window: Window, endpoint: str, scrapes_ago: int = 0) -> Point | None:
@@ -220,6 +222,10 @@ def _object_shortfalls(window: Window, endpoint: str) -> list[tuple[str, float, 
     """
     others = [e for e in apiservers(window) if e != endpoint and window.keys(e, APISERVER_OBJECTS)]
     if not others or not _revision_diverges(window, endpoint, others):
+        return []
+    subject = apiserver_subject(window, endpoint)
+    recent = window.persisted.record.during(window.now - RECOUNT_SECONDS)
+    if any(one.affected == subject and one.stops_writes for one in recent):
         return []
     shortfalls = []
     for key in window.keys(endpoint, APISERVER_OBJECTS):
