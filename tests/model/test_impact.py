@@ -67,7 +67,10 @@ def test_of_joined_records_only_the_newest_knows_what_goes_on():
         ),
         (
             [stop(0, 10), gap(10, 50), stop(50, 60)],
-            "etcd could not save changes for 20 s. etcdscope did not observe the cluster for 40 s.",
+            (
+                "etcd could not save changes for at least 20 s."
+                " etcdscope did not observe the cluster for 40 s."
+            ),
         ),
         ([stop(0, 20, M1), stop(1, 20, M2)], "m1 and m2 served no request for 20 s."),
         ([stop(0, 20), stop(0, 21, M1)], "etcd could not save changes for 20 s."),

@@ -15,7 +15,7 @@ ADVICE = "add a rule to src/etcdscope/masking/rules.py"
 NEVER_MASKED_BY_FIELD = {
     *("Alternative", "BlindSpot", "EtcdLocation", "Event", "Finding", "MemberState", "NextTest"),
     *("Outcome", "Remedy", "RuledOut", "Step", "StepRemark", "Subject", "Verdict", "VitalSign"),
-    *("BackupStatus", "HostWork", "RecordedAcceptance"),
+    *("BackupStatus", "HostWork", "RecordedAcceptance", "ResourceShortage"),
 }
 
 

@@ -76,6 +76,14 @@ def test_a_short_stall_that_ended_the_controllers_sends_one_message(stall):
     assert not violations(stall)
 
 
+def test_an_effect_of_an_outage_does_not_report_the_controllers_again():
+    (start, _), (end, text) = told(simulated("controllers-end-in-a-freeze"))
+
+    assert start.startswith("critical: Kubernetes cannot save changes")
+    assert end.startswith("Resolved")
+    assert "lost their leadership" in text
+
+
 def test_a_planned_restart_of_the_controllers_sends_nothing():
     run = simulated("controllers-restarted")
 

@@ -11,6 +11,7 @@ from etcdscope.model.disruption import Disruption, Harm, ServiceRecord
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.impact import separate_outages
 from etcdscope.model.incident import Incident
+from etcdscope.model.public.retrospect import follows_an_outage
 from etcdscope.model.records import replace
 from etcdscope.model.text.impact import controller_names, impact_text
 
@@ -79,7 +80,8 @@ def _with_outage(incident: Incident, *, has_other_cause: bool) -> Incident:
     known = incident.outage_began_at
     is_known = known is not None and began - DETECTION_SECONDS <= known <= ended
     goes_on = any(one.is_outage and one.ongoing for one in incident.disruptions)
-    is_new = incident.severity is Severity.CRITICAL or (goes_on and not has_other_cause)
+    is_critical = incident.severity is Severity.CRITICAL
+    is_new = not has_other_cause if goes_on else is_critical and not follows_an_outage(incident)
     if not (is_known or is_new):
         return incident
     return replace(incident, outage_began_at=began, outage_ended_at=None if goes_on else ended)

@@ -15,7 +15,7 @@ from etcdscope.diagnose.titles.wording import effect_clause, in_retrospect
 from etcdscope.diagnose.tracks import Group, Track, is_due
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
-from etcdscope.model.public.retrospect import lasted, with_final_impact
+from etcdscope.model.public.retrospect import follows_an_outage, lasted, with_final_impact
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed, join_with_and
 from etcdscope.model.text.impact import impact_text, past_effect
@@ -50,7 +50,8 @@ def _after_cause(incident: Incident, effect: Effect) -> Incident:
         kept = replace(title.after_cause(title.effect), gravity=title.gravity)
         return replace(incident, title_parts=kept)
     own = (d for d in incident.disruptions if incident.outage_began_at or not d.is_outage)
-    clause = past_effect([*own]) or effect_clause(effect)
+    is_its_own = incident.outage_began_at or not follows_an_outage(incident)
+    clause = (past_effect([*own]) if is_its_own else None) or effect_clause(effect)
     return replace(incident, title_parts=title.after_cause(clause))
 
 

@@ -11,6 +11,7 @@ from etcdscope.model.decision import Action, Decision
 from etcdscope.model.episode import Waits
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
+from etcdscope.model.public.retrospect import follows_an_outage
 
 # After a critical moment, an incident has its milder cause back within this time.
 REDIAGNOSIS_SECONDS: Final = 10.0
@@ -47,7 +48,7 @@ def alarm_or_data(fault: OpenFault) -> Decision | None:
 def ended_a_controller(fault: OpenFault) -> Decision | None:
     disruptions = fault.incident.disruptions
     lost_at = max((one.until for one in disruptions if one.ended_a_controller), default=None)
-    if lost_at is None:
+    if lost_at is None or follows_an_outage(fault.incident):
         return None
     # One message is to name both controllers, and their successors start at about the same time.
     if any(d.awaits_a_controller and d.until - lost_at < SUCCESSOR_SECONDS for d in disruptions):

@@ -16,6 +16,7 @@ from etcdscope.diagnose.titles.effects import (
 from etcdscope.model.disruption import Disruption, Harm
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Incident
+from etcdscope.model.public.retrospect import follows_an_outage
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and, member_name
 from etcdscope.model.text.impact import ALIKE_SECONDS, effect_on_all, effect_on_some, past_effect
@@ -75,7 +76,8 @@ def with_present_effect(
         return replace(incident, title_parts=Title(title.cause, clause, int(gravity)))
     risk = present_risk(entry[0], incident.subject, incident.severity, cluster)
     worded = effect_clause(risk, kubernetes=cluster.kubernetes)
-    if incident.severity is Severity.CRITICAL and risk not in OF_A_MEMBER:
+    is_critical = incident.severity is Severity.CRITICAL
+    if is_critical and risk not in OF_A_MEMBER and not follows_an_outage(incident):
         worded = past_effect(incident.disruptions) or worded
     return replace(incident, title_parts=Title(title.cause, worded))
 

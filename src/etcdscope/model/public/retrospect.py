@@ -6,7 +6,7 @@ from typing import Final
 
 from etcdscope.model.disruption import Disruption, Harm, merge
 from etcdscope.model.finding import Severity
-from etcdscope.model.impact import harmful
+from etcdscope.model.impact import harmful, separate_outages
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
@@ -17,6 +17,8 @@ _DURATION_IN_NOTE: Final = re.compile(r"^Over after [\d.]+ \w+")
 
 # Detectors average over up to this long, so their findings begin and end later than the fault.
 _LINGERING_SECONDS: Final = 30.0
+# An outage has an incident within this time, if only one that names no cause.
+_OUTAGE_NAMED_SECONDS: Final = 10.0
 
 
 def lasted(incident: Incident, now: float) -> float:
@@ -45,6 +47,12 @@ def over_at(incident: Incident, now: float) -> float:
 def present_outage_since(incident: Incident) -> float | None:
     """Return the start of its outage if that goes on. The incident may be much older."""
     return None if incident.outage_ended_at or not incident.open else incident.outage_began_at
+
+
+def follows_an_outage(incident: Incident) -> bool:
+    """Return whether it opened so late in an outage that it is an effect, and not the cause."""
+    periods = separate_outages(incident.disruptions)
+    return bool(periods) and incident.opened_at > periods[-1][0] + _OUTAGE_NAMED_SECONDS
 
 
 def _own_disruptions(incident: Incident) -> list[Disruption]:
