@@ -3,6 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
+from etcdscope.detect.facts.apiservers import apiserver_subject
 from etcdscope.detect.families.agent.unseen import kubernetes_unseen
 from etcdscope.detect.families.kubernetes.apiserver_cache import (
     apiserver_view_differs,
@@ -12,6 +13,7 @@ from etcdscope.detect.families.kubernetes.apiservers import (
     apiserver_unready,
     apiserver_writes_failing,
 )
+from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
@@ -268,3 +270,21 @@ def test_an_api_server_with_other_objects_uses_another_etcd(
     seen: Window, finds: list[tuple[str, str]]
 ) -> None:
     assert found(apiserver_view_differs, seen) == finds
+
+
+@pytest.mark.parametrize(("seconds_ago", "finds"), [(5, []), (300, [("b", "critical")])])
+def test_the_counts_of_an_api_server_that_has_just_lost_etcd_prove_nothing(seconds_ago, finds):
+    seen = counting(a=WHOLE, b=(0, 0, 410), c=WHOLE)
+    until = NOW - seconds_ago
+    stop = Disruption(
+        apiserver_subject(seen, at("b")),
+        Requests.ALL,
+        Harm.FAILING,
+        Witness.MEMBERS,
+        until - 14,
+        until,
+        ongoing=False,
+    )
+    persisted = replace(seen.persisted, record=ServiceRecord(((0.0, NOW),), (stop,)))
+
+    assert found(apiserver_view_differs, replace(seen, persisted=persisted)) == finds
