@@ -26,7 +26,10 @@ async def resolved(tmp_path_factory):
 @pytest.mark.parametrize(("size", "theme"), [(LAPTOP, "dark"), (PHONE, "light")])
 async def test_the_first_screen_of_a_resolved_incident(pages, resolved, size, theme):
     async with pages.at(*resolved, size=size, theme=theme) as look:
-        await look.sees("Resolved after", "m1, m2 and m3 refused writes for", "A message was sent")
+        await look.sees("Resolved after", "could not save changes for", "A message was sent")
+        assert (
+            "could not save changes for" in await look.page.locator("[data-service]").inner_text()
+        )
         await look.page.locator("[data-cause-chart=db-size] canvas").wait_for()
 
         for part in (".picture", ".ended li"):

@@ -82,7 +82,7 @@ function Head({ incident, service }) {
     <div class="headline-about">
       <p class="headline-facts">
         <b class=${`word is-${over ? "over" : incident.severity}`}>${over ? endOf(incident) : incident.severity}</b>
-        <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, was ${incident.severity}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
+        <span class="tnum">${over ? `began ${when(since)}, closed ${when(incident.until, since)}, was ${incident.severity}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
         ${incident.outage_since && html`<span class="tnum">The outage began at ${when(incident.outage_since, since)}.</span>`}
         ${!over && incident.recovering && html`<span>The cause is over, and the cluster is recovering.</span>`}
         ${service && html`<span data-service>${!over && "Impact so far: "}${service}</span>`}
