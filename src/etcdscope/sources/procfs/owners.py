@@ -11,7 +11,7 @@ from etcdscope.sources.procfs.files import Files
 # The kubelet has a directory NAMESPACE_NAME_UID there for each pod.
 POD_LOGS: Final = "/var/log/pods"
 # "podUID" with cgroupfs. With systemd, the dashes of the UID are underscores.
-_POD: Final = regex(r"kubepods.*pod([0-9a-f][0-9a-f_-]{31,35})")
+_POD: Final = regex(r"[/-]pod([0-9a-f][0-9a-f_-]{31,35})")
 _DOCKER: Final = regex(r"docker[-/]([0-9a-f]{12})[0-9a-f]{52}")
 _SERVICE: Final = regex(r"(?m)/([\w@.:-]+\.service)$")
 # What these run is somebody's command, which says more than the unit's name.
@@ -34,7 +34,7 @@ class Owners:
         return owner
 
     def _in(self, cgroup: str) -> UsageOwner | None:
-        if pod := _POD.search(cgroup):
+        if "kubepods" in cgroup and (pod := _POD.search(cgroup)):
             return self._pods.get(pod[1].replace("_", "-"))
         if container := _DOCKER.search(cgroup):
             return UsageOwner(CONTAINER, container[1])
