@@ -57,9 +57,10 @@ async def test_every_incident_has_a_true_picture_and_a_short_timeline(path, tmp_
             draw = partial(draw_history, names=incident.names, archive=archive, stored_as=(KEY,))
             span = course.picture_span(incident, now)
             verdicts = await past.verdicts_since(span)
-            picture = await course.read_picture(incident, verdicts, span, draw)
+            record = await past.record(span)
+            picture = await course.read_picture(incident, record, verdicts, span, draw)
             events = await past.events_of(incident)
-            told = await course.read_course(incident, events, verdicts, now, draw)
+            told = await course.read_course(incident, events, record, verdicts, now, draw)
 
             assert bool(picture.service) == has_members
             assert_shows_the_evidence(picture.chart, incident, known)

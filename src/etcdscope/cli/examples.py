@@ -23,7 +23,7 @@ EXAMPLES: Final = {
     "silence": ("add member=m2 --for 2h --comment 'New disk'", "list"),
     "silence add": (
         "member=m2 --for 2h --comment 'New disk'",
-        "env=lab --every 'Sun 22:00-06:00' --timezone UTC -c Patching",
+        "env=lab --every 'Sun 22:00-06:00' --timezone UTC -c Test",
     ),
     "silence list": ("cluster=prod",),
     "silence query": ("cluster=prod",),
