@@ -267,7 +267,7 @@ bench-cause: $(VENV)/dev ## seconds to the right cause, beside another commit (a
 	$(BIN)/python -m bench.time_to_cause $(BENCH)
 
 .PHONY: bench-impact
-bench-impact: $(VENV)/dev ## what is said of clients, beside what a real Kubernetes' got (as root): BENCH="100-119"
+bench-impact: $(VENV)/dev ## what is said of clients, beside what a real Kubernetes' got (as root): BENCH="120-139"
 	$(BIN)/python -m bench.impact $(BENCH)
 
 .PHONY: bench-outage
