@@ -29,6 +29,8 @@ KEY = "recorded"
 LONGEST_LINE = 200
 # An evaluation may be this far from the verdict that reports it.
 TOLERANCE_SECONDS = 2.5
+# The record ends with the last slow read. The status says "badly" until good reads outnumber them.
+BADLY_LINGERS_SECONDS = 8.0
 
 
 def recordings():
@@ -93,6 +95,7 @@ def assert_agrees_with_the_status(service, live):
                 if verdict and verdict.level is not Level.OK and inside[0] < at < inside[1]
                 for one in verdict.members
                 if one.id == member.id and one.serves in ("badly", "not at all")
+                if one.serves != "badly" or at - period.begin > BADLY_LINGERS_SECONDS
             ]
             assert not failing or failing[-1] - failing[0] < TOLERANCE_SECONDS, member.name
 
