@@ -108,7 +108,13 @@ def test_a_title_is_a_plain_sentence_in_both_tenses(key):
             "Kubernetes cannot save changes: etcd member m1 is frozen",
         ),
         (
-            titled("leader-missing", CLUSTER, CRITICAL, got=[replace(OUTAGE, ongoing=False)]),
+            titled(
+                "leader-missing",
+                CLUSTER,
+                CRITICAL,
+                got=[replace(OUTAGE, ongoing=False)],
+                opened_at=101.0,
+            ),
             "Kubernetes could not save changes for 14 s: the etcd members have no leader",
         ),
         (
