@@ -13,7 +13,8 @@ from etcdscope.cli.commands import app, extend
 
 ROOT = Path(__file__).parents[2]
 MANUAL = sorted(ROOT.glob("docs/*.md"))
-PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "lab/README.md", *MANUAL]
+METHODS = sorted(ROOT.glob("bench/**/README.md"))
+PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "lab/README.md", *MANUAL, *METHODS]
 CODE_BLOCK = re.compile(r"^ *```.*?\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:^ *|\$ |\| |&& |sudo |\w=\S+ )etcdscope ([a-z-].*)", re.MULTILINE)
 

@@ -5,7 +5,7 @@
     python -m bench.faults.overlap 0-39 --report           # judge the kept runs again
     python -m bench.faults.overlap 7 --replay              # judge a replay of the agent's recording
 
-Each seed gets a directory below --out, whose timeline.txt shows the run. docs/benchmarks.md has
+Each seed gets a directory below --out, whose timeline.txt shows the run. README.md has
 the rules. Exit code 1: an answer was wrong, or a seed could not be run.
 """
 
