@@ -161,6 +161,18 @@ def test_success_ends_a_run_of_failures() -> None:
     assert (look.since, look.failures, look.failure, look.last_ok) == (T + 2, 0, None, T + 2)
 
 
+def test_refusal_before_a_new_member_answered_does_not_hide_its_list():
+    def answer(member, at):
+        listed = Observation(MEMBER_LIST, MemberList((Member(member, "m1", (), (URL,)),)))
+        return Reading(SourceName.MEMBERS, URL, T + at, 0.0, member, (listed,))
+
+    rare_poll = Reading.failed(SourceName.CERTIFICATE, URL, T + 1, Failure.REFUSED)
+
+    late = slide(fed(answer("a1", 0)), [rare_poll, answer("b1", 2)], T + 2)
+
+    assert [member.id for member in late.members] == ["b1"]
+
+
 def test_open_connection_does_not_prove_that_etcd_responds() -> None:
     window = fed(reading(0), reading(4, source="presence"), now=5)
 

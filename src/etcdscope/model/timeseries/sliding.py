@@ -155,14 +155,21 @@ def _latest_lists(window: Window) -> Mapping[str, Point]:
     """Return the latest member list from each member that is still polled."""
     # After a restore, new members respond at the same endpoints. Ignore the old members' lists.
     polled = {window.endpoints.get(url, t.member or url) for (_, url), t in window.targets.items()}
-    previous_ids = {m.id for m in window.members}
-    # Also ignore the list of a removed member that has exited, even if a quorum confirmed it.
-    polled -= {
-        t.member for t in window.targets.values() if t.failure is Failure.REFUSED
-    } - previous_ids
     reporters = {m for m, signal in window.series if signal is MEMBER_LIST and m in polled}
     # The order breaks ties between lists, so it must be the same in every replay.
-    return {m: p for m in sorted(reporters) if (p := window.last(m, MEMBER_LIST))}
+    lists = {m: p for m in sorted(reporters) if (p := window.last(m, MEMBER_LIST))}
+    return {m: point for m, point in lists.items() if not _has_left(window, m, point.at)}
+
+
+def _has_left(window: Window, member: str, listed_at: float) -> bool:
+    """Return whether it is unlisted, and has exited since it returned its own list.
+
+    An earlier refusal was that of the endpoint's former member, and a rare poll keeps it for long.
+    """
+    return window.member(member) is None and any(
+        target.member == member and target.failure is Failure.REFUSED and target.at >= listed_at
+        for target in window.targets.values()
+    )
 
 
 def _trusted_list(window: Window, points: Mapping[str, Point]) -> MemberList | None:
