@@ -36,7 +36,7 @@ override PREFIX := $(abspath $(patsubst ~/%,$(HOME)/%,$(PREFIX)/))
 BENCH ?=
 # How long `make soak` lasts.
 SOAK ?= 2h
-# Arguments of `make fuzz`; see docs/security.md.
+# Arguments of `make fuzz`; see docs/contributing/defences.md.
 FUZZ ?=
 # The address at which the result of `make site` will be published.
 SITE_URL ?=
@@ -241,6 +241,7 @@ reference: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python -m tools.scheduling_page
 	$(BIN)/python -m tools.platforms_page
 	$(BIN)/python -m tools.commands_page
+	$(BIN)/python -m tools.api_page
 	$(BIN)/python -m tools.configuration_page
 	$(BIN)/python -m tools.dashboards
 

@@ -28,7 +28,7 @@ runs. It gets at most one endpoint, a certificate and a login.
 | platform | reason | what to do |
 |---|---|---|
 | k3s, RKE2 | Each member serves its metrics only to its own node. | Set \
-[`etcd-expose-metrics: true`](connecting.md#separate-http-ports) on all servers. |
+[`etcd-expose-metrics: true`](usage.md#separate-http-ports) on all servers. |
 | k0s | Each member accepts clients only from its own node. From elsewhere, the tests use a tunnel \
 to one. | Run etcdscope on each controller, or give it a tunnel to each member. |
 """

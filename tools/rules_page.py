@@ -20,7 +20,8 @@ INTRODUCTION = """\
 `make docs` generates this document from `src/etcdscope/diagnose/`. Each evaluation groups
 the findings by their cause, and applies these lists. In each list, the first rule that applies
 decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info.
-[internals.md](internals.md#incidents) explains the result. The last three lists are the
+[The design notes](contributing/internals.md#incidents) explain the result.
+The last three lists are the
 [notification policy](notifications.md), which applies to each receiver and is not replayed.
 """
 

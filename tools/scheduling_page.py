@@ -54,14 +54,15 @@ TEXT = """\
 # When etcdscope polls and evaluates
 
 `make docs` generates this document from the rules in `src/etcdscope/scheduling/`.
-[internals.md](internals.md#the-canary-read) explains the canary read and the process budget.
+[The design notes](contributing/internals.md#the-canary-read) explain the canary read and the
+process budget.
 
 ## Seconds between two polls
 
 The second figure is that of a fleet, which is a process with more than {few} clusters.
 A *covered* member also gets its canary read every second.
 A cluster is *steady* if all its members are covered, no fault is suspected, and no warning is open.
-[The scrape interval](connecting.md#scrape-interval) can be changed.
+[The scrape interval](usage.md#scrape-interval) can be changed.
 
 {intervals}
 

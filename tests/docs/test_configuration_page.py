@@ -15,7 +15,7 @@ def test_the_page_and_the_schema_are_current():
     assert current, "run python -m tools.configuration_page"
 
 
-@pytest.mark.parametrize("name", ["configuration.md", "discovery.md", "routing.md", "receivers.md"])
+@pytest.mark.parametrize("name", ["configuration.md", "fleet.md", "routing.md", "receivers.md"])
 def test_the_example_in_the_manual_is_valid(name, tmp_path):
     examples = re.findall(r"```toml\n(.*?)```", PAGE.with_name(name).read_text(), re.DOTALL)
 

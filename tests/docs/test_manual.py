@@ -12,7 +12,7 @@ from tools import commands_page
 from etcdscope.cli.commands import app, extend
 
 ROOT = Path(__file__).parents[2]
-MANUAL = sorted(ROOT.glob("docs/*.md"))
+MANUAL = sorted(ROOT.glob("docs/**/*.md"))
 METHODS = sorted(ROOT.glob("bench/**/README.md"))
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "lab/README.md", *MANUAL, *METHODS]
 CODE_BLOCK = re.compile(r"^ *```.*?\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
@@ -48,11 +48,11 @@ def test_commands_parse(page):
             app.parse_args(words, exit_on_error=False, print_error=False)
 
 
-def test_the_readme_has_commands_and_lists_every_page():
+def test_the_readme_has_commands_and_links_to_the_index():
     readme = ROOT / "README.md"
 
     assert "check" in {words[0] for words in commands(readme)}
-    assert [page.name for page in MANUAL if f"docs/{page.name}" not in readme.read_text()] == []
+    assert "(docs/README.md)" in readme.read_text()  # test_site.py checks that it has every page
 
 
 def test_the_command_reference_is_current():

@@ -102,8 +102,8 @@ async def test_searching_and_reading_load_nothing_from_elsewhere(pages, url):
         for words, target in results.items():
             await page.get_by_role("combobox").fill(words)
             await page.locator(f"ol > li:nth-child(-n+3) a[href$='{target}']:has(h2)").wait_for()
-        # These have a Mermaid diagram, and the widest table.
-        for name in ("internals", "platforms"):
+        # These have the longest headings, and the widest table.
+        for name in ("api", "platforms"):
             await page.goto(f"{url}docs/{name}.html", wait_until="networkidle")
             assert await look.sideways() <= 0
 

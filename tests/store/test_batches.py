@@ -30,7 +30,7 @@ from etcdscope.store.history import History
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.settings import StoreSettings
 
-# The loss at `kill -9` that docs/internals.md states.
+# The loss at `kill -9` that docs/contributing/internals.md states.
 LOST_SECONDS = 15.0
 CLOCK = VirtualClock()
 

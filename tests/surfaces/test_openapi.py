@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tools import api_page
 
 from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.openapi import document
 
 FILE = Path(__file__).parents[2] / "schemas" / "openapi.json"
-PAGE = Path(__file__).parents[2] / "docs" / "api.md"
 
 
 @cache
@@ -62,12 +62,12 @@ def test_path_parameters_are_declared(path: str) -> None:
         assert said == re.findall(r"{(\w+)}", path)
 
 
-@pytest.mark.parametrize("path", sorted(made()["paths"]))
-def test_every_path_is_in_the_api_manual(path: str) -> None:
-    question = path.removeprefix("/api/v1")
-    known = (f"`{question}`", f"`{question}?", f"/api/v1{question}", f"POST {question}`")
+def test_the_manual_is_current_and_has_every_route() -> None:
+    headings = re.findall(r"^### `(\w+) (\S+)`$", api_page.page(), re.MULTILINE)
+    routes = {(method, path) for path, methods in made()["paths"].items() for method in methods}
 
-    assert any(one in PAGE.read_text() for one in known), f"docs/api.md lacks {path}"
+    assert api_page.PAGE.read_text() == api_page.page(), "stale: python -m tools.api_page"
+    assert {(method.lower(), f"/api/v1{path}") for method, path in headings} == routes
 
 
 if __name__ == "__main__":

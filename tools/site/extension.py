@@ -23,7 +23,7 @@ BEFORE_ALL_OTHERS = 100
 
 
 def _code_block(_renderer: object, tokens: Sequence[Token], position: int, *_: object) -> str:
-    """Render code for the theme. A Mermaid diagram stays text: its renderer comes from a CDN."""
+    """Render code for the theme."""
     block = tokens[position]
     try:
         code = highlight(block.content, get_lexer_by_name(block.info), HtmlFormatter(nowrap=True))

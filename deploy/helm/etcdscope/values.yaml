@@ -7,7 +7,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# 2 runs a pair of agents on two nodes, which sends each chat message once (docs/pair.md). Each needs a volume.
+# 2 runs a pair of agents on two nodes, which sends each chat message once (docs/deploy.md). Each needs a volume.
 # With auto, Helm lists the nodes, and runs a pair unless only one node fits.
 replicas: 1
 

@@ -1,7 +1,8 @@
 """The client's side of one HTTP/2 connection (RFC 9113).
 
 It implements what gRPC needs: concurrent streams and flow control in both directions, but no push
-and no priorities. hpack decodes the headers. docs/internals.md says why this is not a library.
+and no priorities. hpack decodes the headers. docs/contributing/internals.md says why this is not
+a library.
 """
 
 import asyncio

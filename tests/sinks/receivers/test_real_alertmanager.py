@@ -210,7 +210,7 @@ async def test_alerts_expire_without_their_agent_and_resolve_after_its_return(
 
 
 async def test_the_documented_schedule_pages_only_for_critical_incidents(alertmanager):
-    manual = (Path(__file__).parents[3] / "docs/on-call.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/routing.md").read_text()
     routes = manual.partition("```yaml\n")[2].partition("\nreceivers:")[0]
     await alertmanager.stop()
     await alertmanager.start(f"{routes}\nreceivers: [{{name: chat}}, {{name: pager}}]\n")

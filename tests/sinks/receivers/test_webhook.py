@@ -122,7 +122,7 @@ def test_a_missing_secret_is_reported_and_retried() -> None:
 
 
 def test_the_example_in_the_documentation_is_valid() -> None:
-    page = (ROOT / "docs" / "webhook.md").read_text()
+    page = (ROOT / "docs" / "receivers.md").read_text()
     example = page.split("```json\n")[1].split("```")[0]
 
     reported = json.loads(example)

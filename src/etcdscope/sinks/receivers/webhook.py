@@ -1,4 +1,4 @@
-"""Webhooks: each event is one POST, a line of ``watch --json`` in an envelope (docs/webhook.md)."""
+"""Webhooks: each event is one POST, a line of ``watch --json`` in an envelope."""
 
 import hashlib
 import hmac
