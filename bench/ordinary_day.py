@@ -6,6 +6,7 @@
 The real agent runs against the simulator of tests/simulation, on a virtual clock. It has two
 receivers: a chat with the default waits, and one with `notify-after = 0`. The clusters run
 one after the other, each with the intervals of a fleet of ten, so no summary joins two of them.
+All ten take about 11 minutes of CPU.
 
 Exit code 1: people did not hear of exactly the three real faults, each from its start to its end.
 """

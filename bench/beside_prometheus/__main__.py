@@ -4,7 +4,7 @@
     python -m bench.beside_prometheus --peer-rules FILE --only isolated crash --window 150
     python -m bench.beside_prometheus --report DIRECTORY                    # judge a run again
 
-docs/benchmarks.md has the method, and says how to make the file of rules.
+README.md has the method, and says how to make the file of rules.
 Exit code 1: a row has no result. A row that etcdscope loses is a result.
 """
 

@@ -10,7 +10,7 @@
 A run that was interrupted goes on where it was when it is called again with the same --out.
 It fails where precision (pages a fault, first page right, pages after healing …) is worse than
 in precision.json, in the same rows.
-docs/benchmarks.md says what counts as named, and what was found.
+README.md says what counts as named, and docs/benchmarks.md what was found.
 """
 
 import argparse

@@ -3,7 +3,7 @@
     python -m tests.drill                   # all drills
     python -m tests.drill wiped slow-disk   # some of them
 
-It prints the table of docs/benchmarks.md, and keeps each transcript in build/drill/.
+README.md has the method. It prints a table, and keeps each transcript in build/drill/.
 Exit code 1: a drill has failed.
 """
 

@@ -1,6 +1,6 @@
 """Compares what etcdscope said with what clients got and what was injected.
 
-It reads only etcdscope's public JSON and the chat. docs/benchmarks.md states the rules.
+It reads only etcdscope's public JSON and the chat. README.md states the rules.
 """
 
 from collections.abc import Iterator, Sequence

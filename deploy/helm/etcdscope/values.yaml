@@ -63,8 +63,8 @@ persistence:
   size: 2Gi # the history of a three-member cluster takes 0.5 GB
   storageClass: "" # empty selects the default storage class
 
-# Monitoring a three-member cluster takes 95 MB and 5 % of a core. There is no CPU limit, because throttling
-# delays detection.
+# Monitoring a healthy three-member cluster takes 89 MB and 1.1 % of a core (docs/benchmarks.md). A fault takes
+# many times that CPU, hence the request. There is no CPU limit, because throttling delays detection.
 resources:
   requests: {cpu: 200m, memory: 192Mi}
   limits: {memory: 256Mi}

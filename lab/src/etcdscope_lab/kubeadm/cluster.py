@@ -131,7 +131,7 @@ async def machines(folder: Path, lab_id: str, count: int = 3) -> AsyncIterator[K
     Needs root, and `NEEDED` on PATH.
     """
     if missing := [name for name in NEEDED if not which(name)]:
-        raise LabError(f"not on PATH: {', '.join(missing)}; see docs/benchmarks.md")
+        raise LabError(f"not on PATH: {', '.join(missing)}; see bench/README.md")
     async with AsyncExitStack() as stack:
         network = await open_network("namespaces", lab_id, folder, Distance())
         stack.push_async_callback(network.close)
