@@ -4,6 +4,7 @@ python -m bench.damaged_data [--damages 200] [--first-seed 0] [--kills 20]
 
 Each seed damages one file in a copy of a real directory. `inspect` reads the copy, then etcd runs
 on it. etcd has started if it serves a linearizable read. Nothing is timed.
+The damage is a flipped bit, an overwritten sector, or a truncated or deleted file.
 """
 
 import argparse
