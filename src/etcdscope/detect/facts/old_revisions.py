@@ -48,7 +48,8 @@ def describe_history(window: Window, member: str) -> str:
     # Many revisions of small keys can stand beside large keys that never change.
     doubt = "" if keys * _MAX_VALUE_BYTES < half else "probably "
     never = "" if was_compacted else ", and nothing was ever compacted"
-    return f"{doubt}mostly history, {revisions:.0f} uncompacted revisions of {keys:.0f} keys{never}"
+    of_keys = "1 key" if keys == 1 else f"{keys:.0f} keys"
+    return f"{doubt}mostly history, {revisions:.0f} uncompacted revisions of {of_keys}{never}"
 
 
 def runbook_variant(window: Window, member: str) -> str:

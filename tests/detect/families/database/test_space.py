@@ -221,6 +221,7 @@ def test_sizes_are_printed_as_people_read_them(size: float, expected: str) -> No
     ("compacted", "keys", "says", "needs_compaction"),
     [
         (0, 3, " mostly history, 6000 uncompacted revisions of 3 keys, and nothing was ever", True),
+        (0, 1, " mostly history, 6000 uncompacted revisions of 1 key, and nothing was ever", True),
         (1000, 900, "probably mostly history, 5000 uncompacted revisions of 900 keys", True),
         pytest.param(0, 5000, "", True, id="few old revisions, which may be large"),
         pytest.param(0, 5999, "", False, id="no key was ever rewritten"),
