@@ -58,6 +58,10 @@ class RemoteArchive:
         }
         return sorted(known, key=lambda one: (one.member, one.signal, one.key))
 
+    async def samples_expired_before(self, cluster: str) -> float:
+        """A Prometheus keeps no summaries of older samples."""
+        return 0.0
+
     # --- charts ----------------------------------------------------------------------------------
 
     async def charts(
