@@ -7,11 +7,18 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from datetime import UTC
 from typing import Any
 
+import msgspec
 from aiohttp import web
+from tests.disruptions import stop
 from tests.page import fake_data, keyspaces, stories
 
+from etcdscope.diagnose.period.answer import around, period_answer
+from etcdscope.diagnose.period.facts import Stored
+from etcdscope.model.disruption import ServiceRecord
+from etcdscope.surfaces.view.period_lines import NO_LINES
 from etcdscope.surfaces.web import assets, learning, pasting, receivers
 from etcdscope.surfaces.web.routes import BASE
 
@@ -75,6 +82,7 @@ class FakeAgent:
                 web.get(f"{base}/clusters", self._clusters),
                 web.get(f"{base}/clusters/{{key}}", self._cluster),
                 web.get(f"{base}/clusters/{{key}}/at", self._at),
+                web.get(f"{base}/clusters/{{key}}/period", self._period),
                 web.get(f"{base}/clusters/{{key}}/lanes", self._lanes),
                 web.get(f"{base}/clusters/{{key}}/charts", self._charts),
                 web.get(f"{base}/clusters/{{key}}/charts/{{id}}", self._chart),
@@ -143,6 +151,14 @@ class FakeAgent:
             return web.json_response(why, status=404)
         calm = fake_data.Cluster(cluster.key, at, "ok", cluster.members, cluster.labels, 1, 13)
         return web.json_response(calm.whole() | {"as_of": at, "rebuilt_from": "samples"})
+
+    async def _period(self, request: web.Request) -> web.Response:
+        """The history starts an hour ago, and every time in it is just before an outage."""
+        key, at = self._of(request).key, float(request.query.get("time") or request.query["from"])
+        outages = (stop(at + 10, at + 24),) if at > self.started - 3600 else ()
+        record = ServiceRecord(((self.started - 3600, time.time()),), outages)
+        answer = period_answer(key, around(at), Stored(record, NO_LINES), now=time.time(), zone=UTC)
+        return web.json_response(msgspec.to_builtins(answer))
 
     async def _lanes(self, request: web.Request) -> web.Response:
         query = request.query

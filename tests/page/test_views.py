@@ -99,11 +99,11 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
     "benchmarks": ("#/benchmarks", ("Benchmark results", "seconds", "make bench")),
     "past": (
         f"#/c/sick?at={NOW - 600:.0f}",
-        ("Past state:", "not live", "Back to now", "leader m2"),
+        ("Past state:", "not live", "Back to now", "leader m2", "could not save changes for 14 s"),
     ),
     "past without history": (
         f"#/c/sick?at={NOW - 90_000:.0f}",
-        ("Not found.", "an hour", "Back to now"),
+        ("etcd was not observed at this time.", "an hour", "Back to now"),
     ),
     "no such cluster": ("#/c/nope", ("Not found.", "Unknown cluster.")),
     "no such incident": ("#/c/sick/incident/nope", ("Unknown incident.",)),

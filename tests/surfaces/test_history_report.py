@@ -143,11 +143,16 @@ def test_a_period_without_observations_has_no_availability(report):
     assert "%" not in text
 
 
+def risks_in(text):
+    sections = re.findall(r"^### Open risks\n.*?(?=^#|\Z)", text, re.MULTILINE | re.DOTALL)
+    return re.findall(r"^- (\S+)", "".join(sections), re.MULTILINE)
+
+
 def test_risks_are_those_that_were_open_at_the_end_of_the_period(report):
     early = report(f"--since={T0}", f"--until={T0 + 220}")
 
-    assert re.findall(r"^- (\S+)", early, re.MULTILINE) == ["quota-near"]
-    assert re.findall(r"^- (\S+)", report(*PERIOD), re.MULTILINE) == ["certificate-expiring"]
+    assert risks_in(early) == ["quota-near"]
+    assert risks_in(report(*PERIOD)) == ["certificate-expiring"]
 
 
 def test_a_timeline_has_the_changes_and_the_gaps(report):

@@ -18,7 +18,9 @@ from etcdscope.surfaces.report.postmortem import postmortem_report
 async def report_text(data_dir: Path, cluster: str | None, request: ReportRequest) -> str:
     """Errors: StoreError; SettingsError for an unknown cluster, incident or time zone."""
     zone, is_html = parse_zone(request.timezone, "The time zone"), request.format == "html"
-    found = await read_report(data_dir, request.span, cluster, request.incident, charts=is_html)
+    found = await read_report(
+        data_dir, request.span, cluster, request.incident, zone, charts=is_html
+    )
     if request.format == "json":
         return json_text(msgspec.json.encode(report_object(found)).decode()) + "\n"
     if isinstance(found, list):

@@ -1,5 +1,7 @@
 """`report`: reads a period or an incident from an agent's data directory."""
 
+import time
+from datetime import tzinfo
 from pathlib import Path
 
 from etcdscope.inputs.errors import SettingsError
@@ -13,12 +15,19 @@ from etcdscope.surfaces.report.history import (
     stored_clusters,
     with_trends,
 )
+from etcdscope.surfaces.report.opening import with_answer
 from etcdscope.surfaces.report.period import CHARTS
 from etcdscope.surfaces.report.postmortem import Postmortem, read_postmortem
 
 
 async def read_report(
-    data_dir: Path, span: Interval, cluster: str | None, incident: str | None, *, charts: bool
+    data_dir: Path,
+    span: Interval,
+    cluster: str | None,
+    incident: str | None,
+    zone: tzinfo,
+    *,
+    charts: bool,
 ) -> Postmortem | list[ClusterHistory]:
     """Errors: StoreError; SettingsError for an unknown cluster or incident."""
     async with Archive.open(data_dir) as archive:
@@ -32,7 +41,8 @@ async def read_report(
         if incident is not None:
             return await read_postmortem(archive, chosen, incident, span[1])
         drawn = CHARTS if charts else ()
-        return [
-            await with_trends(archive, one, await read_history(archive, one, span, drawn))
-            for one in chosen
-        ]
+        histories = []
+        for one in chosen:
+            history = await with_trends(archive, one, await read_history(archive, one, span, drawn))
+            histories.append(await with_answer(archive, one, history, time.time(), zone))
+        return histories

@@ -5,7 +5,7 @@ import time
 from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Final, Protocol, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 import msgspec
 from msgspec import Struct
@@ -14,6 +14,7 @@ from etcdscope.api import check_settings
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.public.contract import BackupObject, CheckObject, IncidentLine, VerdictWord
+from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.surfaces.cluster_facts import distinct_versions
 from etcdscope.surfaces.tui.attached import AgentClient, AgentError
 from etcdscope.surfaces.view.handle import ONLY
@@ -23,6 +24,7 @@ from etcdscope.surfaces.view.shapes import IncidentsObject, StoryObject
 _MAX_CHECKED: Final = 20
 _YEAR_SECONDS: Final = 366 * 86_400.0
 _UNKNOWN_INCIDENT: Final = "The agent has no such incident; pass an ID from list_incidents."
+_OLDER_AGENT: Final = "This agent cannot answer that yet; upgrade it, or call list_incidents."
 _Shape = TypeVar("_Shape")
 
 
@@ -69,6 +71,14 @@ class AgentClusters:
         query = f"state=all&from={max(time.time() - seconds, 0):.0f}"
         path = f"{await self._path(cluster)}/incidents?{query}"
         return (await self._get(path, IncidentsObject)).incidents
+
+    async def period(
+        self, cluster: str, begin: float, end: float | None, timezone: str
+    ) -> PeriodAnswer:
+        """Without an ``end``, the answer covers the minutes around ``begin``."""
+        times = {"time": begin} if end is None else {"from": begin, "to": end}
+        path = f"{await self._path(cluster)}/period?{urlencode({**times, 'timezone': timezone})}"
+        return await self._get(path, PeriodAnswer, not_found=_OLDER_AGENT)
 
     async def story(self, cluster: str, incident: str) -> StoryObject:
         """``incident``: as in `report`, an id, a cause for its latest incident, or "last"."""

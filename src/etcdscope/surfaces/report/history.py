@@ -10,6 +10,7 @@ from etcdscope.model.disruption import KUBERNETES_API, Disruption, Interval, Ser
 from etcdscope.model.finding import CLUSTER
 from etcdscope.model.incident import Event, Incident, Verdict, warnings_and_critical
 from etcdscope.model.persisted import PersistedState
+from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.public.retrospect import at_its_worst, began_at, over_at
 from etcdscope.model.records import replace
 from etcdscope.model.values.kubernetes import KubernetesUse
@@ -90,6 +91,7 @@ class ClusterHistory:
     last_verdict: Verdict | None = None
     of_kubernetes: Availability | None = None
     disruptions: tuple[Disruption, ...] = ()
+    answer: PeriodAnswer | None = None
 
     def seconds_of(self, incident: Incident) -> float:
         """Return its time within the span; that of an open one up to the last observation."""

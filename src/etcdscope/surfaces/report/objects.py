@@ -14,6 +14,7 @@ from etcdscope.model.public.contract import (
     latest_line,
 )
 from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.report.availability import Availability, ServiceState
@@ -68,9 +69,11 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
     """``availability`` and the next four fields are those of etcd, as in ``AvailabilityObject``.
 
     ``versions``, ``backup``: at the last observation in the period.
+    ``answer``: only for a period of up to 25 hours.
     """
 
     name: str
+    answer: PeriodAnswer | None = None
     availability: float | None = None
     available_seconds: float
     unavailable_seconds: float
@@ -130,6 +133,7 @@ def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
         ClusterHistoryObject,
         _availability(cluster.availability),
         name=cluster.name,
+        answer=cluster.answer,
         kubernetes=_availability(cluster.of_kubernetes) if cluster.of_kubernetes else None,
         disruptions=disruption_objects(cluster.disruptions),
         incidents=tuple(map(latest_line, cluster.incidents)),

@@ -19,6 +19,7 @@ from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, Li
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
 from etcdscope.surfaces.report.last_state import last_state_blocks
+from etcdscope.surfaces.report.opening import answer_blocks
 from etcdscope.surfaces.report.short_episodes import short_faults
 
 CHARTS: Final = ("db-size", "db-in-use", "wal-fsync-p99", "linearizable-read")
@@ -44,6 +45,7 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         yield TableBlock(columns, [_overview(one, zone) for one in clusters])
     for cluster in clusters:
         yield HeadingBlock(2, f"Cluster {cluster.name}")
+        yield from answer_blocks(cluster.answer)
         yield from last_state_blocks(cluster, zone)
         yield HeadingBlock(3, "Availability")
         yield from availability_of(cluster, cluster.span, zone)

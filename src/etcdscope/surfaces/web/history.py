@@ -12,8 +12,13 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct, field
 
+from etcdscope.diagnose.period.answer import around, period_answer
+from etcdscope.diagnose.period.facts import RECORD_MARGIN_SECONDS, Stored
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.zones import parse_zone
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.contract import evidence_object, subject_object
+from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
@@ -26,6 +31,7 @@ from etcdscope.surfaces.view.cluster import ClusterPresenter, incident_lines
 from etcdscope.surfaces.view.course import picture_object, picture_span, read_course, read_picture
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.view.incident_lines import incident_line
+from etcdscope.surfaces.view.period_lines import NO_LINES, read_lines
 from etcdscope.surfaces.view.shapes import (
     ChartObject,
     ChartsObject,
@@ -110,6 +116,21 @@ class MomentQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """``time``: unix seconds."""
 
     time: Moment
+
+
+class PeriodQuery(SpanQuery, frozen=True, forbid_unknown_fields=True):
+    """``time``: asks about the minutes around it. ``timezone``: that of the sentences."""
+
+    time: Moment | None = None
+    timezone: Annotated[str, Meta(max_length=100)] = "UTC"
+
+    def period(self, now: float) -> tuple[float, float]:
+        """Errors: Refusal."""
+        if self.time is None:
+            return self.span(now, MAX_SPAN_SECONDS + HOUR)  # a month in which summer time ends
+        if self.from_ is not None or self.to is not None:
+            raise Refusal(400, "Give either time, or from and to.")
+        return around(self.time)
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,6 +301,25 @@ class HistoryHandlers:
 
     # --- past states -----------------------------------------------------------------------------
 
+    async def period(self, call: Call[PeriodQuery]) -> PeriodAnswer:
+        watched = find_cluster(self.presenters, call.names["cluster"]).watched
+        now, query = self.now(), call.query
+        begin, end = period = query.period(now)
+        try:
+            zone = parse_zone(query.timezone, "The time zone")
+        except SettingsError as error:
+            raise Refusal(400, str(error)) from None
+        history = self.histories[watched.key]
+        wider = chart_data.TimeSpan(begin - RECORD_MARGIN_SECONDS, end + RECORD_MARGIN_SECONDS, 1.0)
+        async with self._exclusive():
+            record, lines = await history.record(wider), NO_LINES
+            if watched.archive:
+                names = chart_data.names_of(watched.state())
+                lines = await read_lines(watched.archive, watched.stored_as(), names, period)
+            stored = Stored(record, lines, await history.incidents(*period))
+            answer = partial(period_answer, now=now, zone=zone, about=query.time)
+            return await asyncio.to_thread(answer, watched.name, period, stored)
+
     async def at(self, call: Call[MomentQuery]) -> bytes:
         presenter = find_cluster(self.presenters, call.names["cluster"])
         when = round(call.query.time, 1)
@@ -359,6 +399,8 @@ def routes(
     return (
         Route(f"{prefix}/at", "The cluster at a past time.", handlers.at, ClusterView, MomentQuery,
               missing=_NO_DATA),
+        Route(f"{prefix}/period", "Whether etcd disturbed its clients at a time or in a period.",
+              handlers.period, PeriodAnswer, PeriodQuery),
         Route(f"{prefix}/incidents", "Incidents, the newest first.",
               handlers.incidents, IncidentsObject, IncidentsQuery),
         Route(f"{prefix}/incidents/{{incident}}", "One incident with its timeline.",

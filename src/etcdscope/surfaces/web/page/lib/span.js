@@ -28,7 +28,7 @@ export function windowOf(query, now) {
 }
 
 /** The parameters of a URL that select the time; links to other views of the cluster keep them. */
-export const timeOf = ({ at, span, from, to }) => ({ at, span, from, to });
+export const timeOf = ({ at, span, from, to, period }) => ({ at, span, from, to, period });
 
 /** The range without the time before the first data, unless somebody chose the range. */
 export function sinceFirstData(shown, query, first) {
@@ -47,9 +47,9 @@ const whole = (at) => Math.round(at * 10) / 10;
 export const setSpan = (name) => ask({ span: name, from: null, to: null });
 export const zoom = (from, to) => ask({ from: whole(from), to: whole(Math.max(to, from + SHORTEST)) });
 export const zoomOut = () => ask({ from: null, to: null });
-export const lookAt = (at, replace = true) => ask({ at: at && whole(at) }, replace);
-export const jumpTo = (at) => ask({ at: whole(at), from: null, to: null });
-export const backToNow = () => ask({ at: null, from: null, to: null });
+export const lookAt = (at, replace = true) => ask({ at: at && whole(at), period: null }, replace);
+export const jumpTo = (at) => ask({ at: whole(at), from: null, to: null, period: null });
+export const backToNow = () => ask({ at: null, from: null, to: null, period: null });
 
 /** Moves the range by a share of its length, but not beyond now. */
 export function pan(shown, part, now) {

@@ -23,7 +23,7 @@ export function Command({ run }) {
 const words = (run) => run.split(/(\s+)/).map((word) => (word.includes("-") && word.length <= LONGEST_WHOLE ? html`<span class="whole">${word}</span>` : word));
 
 /** Over plain HTTP there is no clipboard API: select the text instead. */
-async function copied(text, element) {
+export async function copied(text, element) {
   try {
     await navigator.clipboard.writeText(text);
     return true;

@@ -23,16 +23,39 @@ export const Headline = memo(({ cluster, incident, at }) => {
       <h1><${Level} level=${cluster.level} size=${30} /><span>${prose(first)}</span></h1>
       ${rest && html`<p class="headline-rest">${prose(rest)}</p>`}
     </div>
-    <div class="margin" title=${cluster.quorum_say}>
-      <span class="margin-label">quorum</span>
-      <${Pips} cluster=${cluster} />
-      <span class="margin-say"><strong class="tnum">margin ${cluster.margin ?? "?"}</strong>${!/tolerates/i.test(cluster.headline) && html`<span>${marginText(cluster.margin)}</span>`}</span>
-      <${ClusterFacts} cluster=${cluster} />
-    </div>
+    <${Margin} cluster=${cluster} />
     ${incident && html`<${About} incident=${incident} cluster=${cluster.key} at=${at} />`}
     <${Announced} text=${cluster.headline} news=${`${cluster.level} ${incident?.cause}`} silent=${Boolean(at)} />
   </section>`;
 });
+
+/** The verdict of a past second, below the answer about its minutes. */
+export const StateThen = memo(({ cluster, incident, at }) => html`<section class="headline is-then" aria-label="Verdict at the selected second">
+  <div class="headline-say">
+    <h2>At ${when(at)}</h2>
+    <p class="then-say"><${Level} level=${cluster.level} /><span>${prose(cluster.headline)}</span></p>
+  </div>
+  <${Margin} cluster=${cluster} />
+  ${incident && html`<${About} incident=${incident} cluster=${cluster.key} at=${at} />`}
+</section>`);
+
+export function NoStateThen({ at, why }) {
+  return html`<section class="headline is-then" aria-label="Verdict at the selected second">
+    <div class="headline-say">
+      <h2>At ${when(at)}</h2>
+      <p class="then-say"><${Level} level="unknown" /><span>${prose(why)}</span></p>
+    </div>
+  </section>`;
+}
+
+function Margin({ cluster }) {
+  return html`<div class="margin" title=${cluster.quorum_say}>
+    <span class="margin-label">quorum</span>
+    <${Pips} cluster=${cluster} />
+    <span class="margin-say"><strong class="tnum">margin ${cluster.margin ?? "?"}</strong>${!/tolerates/i.test(cluster.headline) && html`<span>${marginText(cluster.margin)}</span>`}</span>
+    <${ClusterFacts} cluster=${cluster} />
+  </div>`;
+}
 
 /** Tells screen readers of a change of `news`, but not of every new number in the text. */
 export function Announced({ text, news, silent }) {

@@ -3,6 +3,7 @@ import { html, memo, names, useRef } from "../lib/dom.js";
 import { clock, unix, when, zone } from "../lib/format.js";
 import { useKeys } from "../lib/keys.js";
 import { worstLast } from "../lib/layers.js";
+import { showPeriod, typedPeriod } from "../lib/period.js";
 import { backToNow, jumpTo, lookAt, pan, setSpan, SPANS } from "../lib/span.js";
 import { EXAMPLES, typedTime } from "../lib/typed_time.js";
 import { now } from "../lib/clock.js";
@@ -54,13 +55,15 @@ const GoTo = memo(() => {
     event.preventDefault();
     const field = event.target.elements.time;
     const at = typedTime(field.value, now());
-    field.setCustomValidity(at ? "" : `Write a past time, such as ${EXAMPLES}.`);
+    const period = typedPeriod(field.value, now());
+    field.setCustomValidity(at || period ? "" : `Write a past time, such as ${EXAMPLES}, or a period, such as 14:05 to 14:20.`);
     if (!field.reportValidity()) return;
     field.value = "";
-    jumpTo(at);
+    if (at) jumpTo(at);
+    else showPeriod(period, now());
   };
   return html`<form class="go-to" onSubmit=${submit}>
-    <input type="text" name="time" aria-label="Go to a time" title=${EXAMPLES} placeholder=${`Go to 14:05 ${zone(now())}`} enterkeyhint="go"
+    <input type="text" name="time" aria-label="Go to a time" title=${`${EXAMPLES}; or a period: 14:05 to 14:20`} placeholder=${`Go to 14:05 ${zone(now())}`} enterkeyhint="go"
       autocomplete="off" spellcheck=${false} onInput=${(event) => event.target.setCustomValidity("")} />
   </form>`;
 });

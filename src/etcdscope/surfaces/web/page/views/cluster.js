@@ -5,11 +5,13 @@ import { now, useNow } from "../lib/clock.js";
 import { useCluster } from "../lib/cluster.js";
 import { plural, subject, unix, when } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
+import { usePeriod } from "../lib/period.js";
 import { sinceFirstData, timeOf, windowOf } from "../lib/span.js";
 import { link } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
+import { Answer } from "../parts/answer.js";
 import { Chart } from "../parts/chart.js";
-import { Headline } from "../parts/headline.js";
+import { Headline, NoStateThen, StateThen } from "../parts/headline.js";
 import { IncidentList, isOver, ordered } from "../parts/incidents.js";
 import { Lanes, LanesLegend } from "../parts/lanes.js";
 import { Members } from "../parts/members.js";
@@ -42,6 +44,7 @@ const NONE = [];
 export function View({ params, query }) {
   const key = params.cluster;
   const at = Number(query.at) || null;
+  const period = usePeriod(query);
   const { cluster, incidents, error } = useCluster(key, at);
   const whole = useShown(query);
   const lanes = useLanes(key, whole, cluster, incidents, at);
@@ -49,16 +52,19 @@ export function View({ params, query }) {
   const time = useMemo(() => timeOf(query), [query]);
   const listed = useLoad(path(["clusters", key, "charts"]));
 
+  const answer = at && html`<${Answer} key="answer" cluster=${key} at=${at} period=${period} />`;
   if (!cluster && error) {
-    return html`<div class="wrap"><${Failed} error=${error} />${at && html`<${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />`}</div>`;
+    const failed = at && error.status === 404 ? html`<${NoStateThen} at=${at} why=${error.message} />` : html`<${Failed} error=${error} />`;
+    return html`<div class="wrap">${answer}${failed}${at && html`<${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />`}</div>`;
   }
-  if (!cluster) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the cluster" /></div>`;
+  if (!cluster || (period && !at)) return html`<div class="wrap">${answer}<${Loading} rows=${7} what="Loading the cluster" /></div>`;
   const open = ordered(incidents.filter((one) => !isOver(one)));
   const serious = cluster.stale ? [] : open.filter((one) => one.severity !== "info" && !one.accepted);
   const worst = serious.find((one) => one.incident === cluster.headline_incident?.id) ?? serious[0];
   const charts = (clients) => html`<${Charts} clients=${clients} data=${listed.data} error=${listed.error} cluster=${key} from=${shown.live ? 0 : shown.from} to=${shown.live ? 0 : shown.to} live=${shown.live} seconds=${shown.seconds} at=${at} />`;
   return html`<div class="wrap cluster" data-level=${cluster.level}>
-    <${Headline} cluster=${cluster} incident=${worst} at=${at} />
+    ${answer}
+    <${at ? StateThen : Headline} cluster=${cluster} incident=${worst} at=${at} />
     ${worst && !at && html`<${Fault} cluster=${key} incident=${worst} />`}
     <${Traffic} cluster=${cluster} time=${time} />
     <${Incidents} incidents=${incidents} above=${worst} cluster=${key} at=${at} blind=${cluster.blind_spots} />
