@@ -9,7 +9,7 @@ from tests.disruptions import errors, gap, lost, slow, stop
 
 from etcdscope.diagnose.period.answer import around, period_answer
 from etcdscope.diagnose.period.facts import Stored
-from etcdscope.diagnose.period.lines import LineKey, Lines, Measured, increases
+from etcdscope.diagnose.period.lines import LineKey, Measured, SampleLines, increases
 from etcdscope.diagnose.period.times import Times
 from etcdscope.model.disruption import Harm, ServiceRecord, Witness
 from etcdscope.model.finding import Severity, Subject
@@ -55,7 +55,7 @@ def lines(changes=(), *, polled=True, step=5.0, end=END, silent=lambda member, a
             every = 5 if tuple(key) in POLLED else 15
             line = [NAN if t % every or silent(member, t) else value(t) for t in at]
             values[LineKey(member, *key)] = np.array(line)
-    return Lines(at, step, values, leaders=(Measured(400, END, 1, "m2"),))
+    return SampleLines(at, step, values, leaders=(Measured(400, END, 1, "m2"),))
 
 
 def ask(*disruptions, samples=None, spans=((0, END),), period=PERIOD, incidents=(), **more):

@@ -67,7 +67,7 @@ async def test_a_quiet_time_a_month_and_the_future(history):
         _, future = await get(url, time=FROZEN + DAY)
 
     assert (quiet["answer"], quiet["longest_stall_seconds"]) == ("undisturbed", 0)
-    assert (month["answer"], len(month["episodes"])) == ("disturbed", 1)
+    assert (month["answer"], len(month["disturbances"])) == ("disturbed", 1)
     assert (future["answer"], future["evidence"]) == ("not observed", [])
 
 

@@ -6,14 +6,14 @@ from typing import Final
 
 from etcdscope.diagnose.period import wording
 from etcdscope.diagnose.period.evidence import evidence, longest_stall
-from etcdscope.diagnose.period.facts import PeriodFacts, Reason, Stored, facts_of
+from etcdscope.diagnose.period.facts import Ground, PeriodFacts, Stored, facts_of
 from etcdscope.diagnose.period.lines import Measured
 from etcdscope.diagnose.period.times import Times
 from etcdscope.model.disruption import Interval
 from etcdscope.model.public.contract import VerdictWord, disruption_objects
 from etcdscope.model.public.period import (
     AnswerWord,
-    EpisodeObject,
+    DisturbanceObject,
     GapObject,
     MeasurementObject,
     PeriodAnswer,
@@ -24,8 +24,8 @@ from etcdscope.model.title import capitalized
 
 # The answer about a time covers the minute that begins then, and one on each side.
 BEFORE_SECONDS, AFTER_SECONDS = 60.0, 120.0
-MOST_EPISODES: Final = 10
-_DISTURBED: Final = (Reason.DISRUPTED, Reason.SAMPLED_HARM, Reason.AFTERMATH)
+MOST_DISTURBANCES: Final = 10
+_DISTURBED: Final = (Ground.DISRUPTED, Ground.SAMPLED_HARM, Ground.AFTERMATH)
 
 
 def around(at: float) -> Interval:
@@ -49,11 +49,13 @@ def period_answer(
     facts = facts_of(period, stored, now, about)
     shown = facts.period if facts.seconds else facts.asked
     samples, times = facts.samples, Times(shown, zone)
-    episodes = wording.episodes(facts)
-    longest = sorted(episodes, key=lambda one: (not one.is_timed, -one.seconds))[:MOST_EPISODES]
+    disturbances = wording.disturbances(facts)
+    longest = sorted(disturbances, key=lambda one: (not one.is_timed, -one.seconds))[
+        :MOST_DISTURBANCES
+    ]
     remarks = [*wording.remarks(facts, zone)]
-    if len(longest) < len(episodes):
-        remarks.append(f"These are the longest {len(longest)} of {len(episodes)} disturbances.")
+    if len(longest) < len(disturbances):
+        remarks.append(f"These are the longest {len(longest)} of {len(disturbances)} disturbances.")
     lost = [one for one in facts.of_kubernetes if one.ended_a_controller]
     is_counted = samples.requests is not None and facts.is_measured
     answer = PeriodAnswer(
@@ -63,7 +65,7 @@ def period_answer(
         until=moment(shown[1]),
         headline=wording.headline(facts),
         period=times.period(),
-        episodes=tuple(_episode_object(one, times) for one in sorted(longest)),
+        disturbances=tuple(_disturbance_object(one, times) for one in sorted(longest)),
         remarks=tuple(remarks),
         evidence=tuple(MeasurementObject(*line) for line in evidence(facts, times)),
         limits=tuple(wording.limits(facts, zone)),
@@ -83,25 +85,27 @@ def period_answer(
     return replace(answer, text="\n".join(_plain_text(answer, cluster)))
 
 
-def _episode_object(episode: wording.Episode, times: Times) -> EpisodeObject:
-    begin, end = episode.span
+def _disturbance_object(disturbance: wording.Disturbance, times: Times) -> DisturbanceObject:
+    begin, end = disturbance.span
     when = (
-        times.span(episode.span) if episode.is_timed else capitalized(times.between(episode.span))
+        times.span(disturbance.span)
+        if disturbance.is_timed
+        else capitalized(times.between(disturbance.span))
     )
-    return EpisodeObject(moment(begin), moment(end), when, episode.say)
+    return DisturbanceObject(moment(begin), moment(end), when, disturbance.say)
 
 
 def _word(facts: PeriodFacts) -> AnswerWord:
-    if facts.reason in _DISTURBED:
+    if facts.ground in _DISTURBED:
         return "disturbed"
-    return "undisturbed" if facts.reason is Reason.UNDISTURBED else "not observed"
+    return "undisturbed" if facts.ground is Ground.UNDISTURBED else "not observed"
 
 
 def _level(facts: PeriodFacts) -> VerdictWord:
-    if facts.reason in _DISTURBED:
+    if facts.ground in _DISTURBED:
         is_outage = any(one.is_outage for one in (*facts.of_etcd, *facts.of_kubernetes))
         return "critical" if is_outage else "warning"
-    return "ok" if facts.reason is Reason.UNDISTURBED else "unknown"
+    return "ok" if facts.ground is Ground.UNDISTURBED else "unknown"
 
 
 def _stall_seconds(facts: PeriodFacts) -> float | None:
@@ -119,7 +123,7 @@ def _sum(found: Sequence[Measured] | None) -> int | None:
 def _plain_text(answer: PeriodAnswer, cluster: str) -> Iterator[str]:
     yield answer.headline
     yield f"{f'Cluster {cluster}, ' * bool(cluster)}{answer.period}, measured by etcdscope."
-    yield from (f"{one.when}: {one.say}" for one in answer.episodes)
+    yield from (f"{one.when}: {one.say}" for one in answer.disturbances)
     yield from answer.remarks
     yield from (f"- {one.label}: {one.say}" for one in answer.evidence)
     if answer.limits:

@@ -5,12 +5,12 @@ from statistics import median_high
 
 import numpy as np
 
-from etcdscope.diagnose.period.lines import Lines, Measured
+from etcdscope.diagnose.period.lines import Measured, SampleLines
 from etcdscope.model.records import replace
 from etcdscope.model.signal import APPLIED_TERM, LEADER_CHANGES, LINEARIZABLE_OK, RAFT_TERM
 
 
-def elections_in(lines: Lines) -> list[Measured] | None:
+def elections_in(lines: SampleLines) -> list[Measured] | None:
     """Return how many elections each step had, and who led after it; None if nothing shows them.
 
     The term has the better times. The counters also show several elections within one step.
@@ -22,7 +22,7 @@ def elections_in(lines: Lines) -> list[Measured] | None:
     return [replace(one, who=_leader_after(one, lines.leaders)) for one in most]
 
 
-def _by_term(lines: Lines) -> list[Measured] | None:
+def _by_term(lines: SampleLines) -> list[Measured] | None:
     """A candidate may raise its term without winning, so only a member that serves reads counts."""
     if lines.is_hourly:
         return None
@@ -38,7 +38,7 @@ def _by_term(lines: Lines) -> list[Measured] | None:
     return [*lines.where(has_risen, np.ones(len(sampled)), lines.between_samples(sampled), "")]
 
 
-def _by_counters(lines: Lines) -> list[Measured] | None:
+def _by_counters(lines: SampleLines) -> list[Measured] | None:
     """Take the count of the median member.
 
     A member also counts a change when it starts, or when it finds the same leader again.

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.diagnose.period.lines import Lines, Measured
+from etcdscope.diagnose.period.lines import Measured, SampleLines
 from etcdscope.diagnose.period.samples import PeriodSamples, samples_of
 from etcdscope.model.disruption import (
     CONTROLLER,
@@ -35,7 +35,7 @@ _REQUEST_TIMEOUT_SECONDS: Final = 7.0
 _CAUSE_SECONDS: Final = 20.0
 
 
-class Reason(Enum):
+class Ground(Enum):
     """Why the answer is what it is. The first that applies decides."""
 
     DISRUPTED = auto()  # the record has a disruption of etcd or of a member
@@ -105,32 +105,32 @@ class PeriodFacts(Struct, frozen=True, kw_only=True):
         return is_recorded and self.samples.slowest_read is not None
 
     @property
-    def reason(self) -> Reason:
+    def ground(self) -> Ground:
         samples, harm = self.samples, self.sampled_harm
         certain = [one for one in harm if not samples.hours or one.is_inside(self.period)]
         rules = (
-            (Reason.DISRUPTED, self.of_etcd),
-            (Reason.SAMPLED_HARM, certain),
-            (Reason.AFTERMATH, self.earlier_causes),
-            (Reason.NOT_YET, self.is_too_recent),
-            (Reason.ONLY_SUMMARIES, self.has_only_summaries),
-            (Reason.UNOBSERVED, self.observed_seconds < min(1.0, self.seconds)),
-            (Reason.PARTLY_OBSERVED, self.gaps),
-            (Reason.MEMBER_UNOBSERVED, self.unobserved_members),
-            (Reason.NO_SAMPLES, not samples.answered),
-            (Reason.UNCOUNTED, self.uncounted_members or samples.requests is None),
-            (Reason.SOMETIME_THAT_HOUR, harm),
-            (Reason.UNRECORDED_INCIDENT, self.unrecorded_incidents),
-            (Reason.UNTIMED_ELECTION, samples.elections and not self.times_stalls),
+            (Ground.DISRUPTED, self.of_etcd),
+            (Ground.SAMPLED_HARM, certain),
+            (Ground.AFTERMATH, self.earlier_causes),
+            (Ground.NOT_YET, self.is_too_recent),
+            (Ground.ONLY_SUMMARIES, self.has_only_summaries),
+            (Ground.UNOBSERVED, self.observed_seconds < min(1.0, self.seconds)),
+            (Ground.PARTLY_OBSERVED, self.gaps),
+            (Ground.MEMBER_UNOBSERVED, self.unobserved_members),
+            (Ground.NO_SAMPLES, not samples.answered),
+            (Ground.UNCOUNTED, self.uncounted_members or samples.requests is None),
+            (Ground.SOMETIME_THAT_HOUR, harm),
+            (Ground.UNRECORDED_INCIDENT, self.unrecorded_incidents),
+            (Ground.UNTIMED_ELECTION, samples.elections and not self.times_stalls),
         )
-        return next((reason for reason, applies in rules if applies), Reason.UNDISTURBED)
+        return next((ground for ground, applies in rules if applies), Ground.UNDISTURBED)
 
 
 class Stored(Struct, frozen=True):
     """What the history has of a period. The record and the lines reach beyond it."""
 
     record: ServiceRecord
-    lines: Lines
+    lines: SampleLines
     incidents: Sequence[Incident] = ()
 
 

@@ -28,7 +28,7 @@ class LineKey(NamedTuple):
     how: Aggregation
 
 
-class Sign(Enum):
+class SampleKind(Enum):
     """What a measured value is, where values of several kinds are told together."""
 
     ERRORS = auto()
@@ -51,7 +51,7 @@ class Measured(Struct, frozen=True):
     value: float
     who: str = ""
     what: str = ""
-    sign: Sign | None = None
+    kind: SampleKind | None = None
 
     def overlaps(self, period: Interval) -> bool:
         return self.began < period[1] and self.until > period[0]
@@ -65,7 +65,7 @@ class Measured(Struct, frozen=True):
         return period[0] <= self.began and self.until <= period[1]
 
 
-class Lines(Struct, frozen=True):
+class SampleLines(Struct, frozen=True):
     """Series with the same steps. ``at``: the end of each step. A step without a sample is NaN.
 
     ``names``: of members and API servers. ``leaders``: when each member was the leader.

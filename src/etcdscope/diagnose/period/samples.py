@@ -13,9 +13,9 @@ from etcdscope.diagnose.period.lines import (
     Aggregation,
     Floats,
     LineKey,
-    Lines,
     Measured,
-    Sign,
+    SampleKind,
+    SampleLines,
     increases,
 )
 from etcdscope.model import signal as signals
@@ -100,13 +100,13 @@ class PeriodSamples(Struct, frozen=True, kw_only=True):
     sees_controllers: bool = False
 
 
-def samples_of(lines: Lines, period: Interval) -> PeriodSamples:
+def samples_of(lines: SampleLines, period: Interval) -> PeriodSamples:
     """``lines``: they reach beyond the period, so that its first and last increases are known."""
     return _Reader(lines, period).read() if lines.values else PeriodSamples()
 
 
 class _Reader:
-    def __init__(self, lines: Lines, period: Interval) -> None:
+    def __init__(self, lines: SampleLines, period: Interval) -> None:
         self._lines, self._period = lines, period
         self._during = lines.during(period)
         self._step_starts = lines.at - lines.step
@@ -143,18 +143,18 @@ class _Reader:
                 for member, line in self._calls.items()
             },
             requests=None if started is None else sum(one.value for one in started),
-            failed=_as(Sign.ERRORS, (one for one in errors if _at_fault(one) == "server")),
+            failed=_as(SampleKind.ERRORS, (one for one in errors if _at_fault(one) == "server")),
             rejected=tuple(one for one in errors if _at_fault(one) == "client"),
             elections=own_elections or (() if answered and elections is not None else None),
             expired_leases=self._counts(signals.LEASES_EXPIRED),
             slowest_read=max((slowest for slowest, _ in reads), key=_value, default=None),
             slowest_fsync=max((slowest for slowest, _ in fsyncs), key=_value, default=None),
-            held_reads=_as(Sign.READ, (one for _, held in reads for one in held)),
-            held_fsyncs=_as(Sign.FSYNC, (one for _, held in fsyncs for one in held)),
-            unserved=_as(Sign.UNSERVED, self._unserved()),
-            restarts=_as(Sign.RESTART, self._within([*self._restarts()])),
-            slow_disks=_as(Sign.SLOW_DISK, self._slow_disks()),
-            slow_apiservers=_as(Sign.SLOW_APISERVER, self._slow_apiservers()),
+            held_reads=_as(SampleKind.READ, (one for _, held in reads for one in held)),
+            held_fsyncs=_as(SampleKind.FSYNC, (one for _, held in fsyncs for one in held)),
+            unserved=_as(SampleKind.UNSERVED, self._unserved()),
+            restarts=_as(SampleKind.RESTART, self._within([*self._restarts()])),
+            slow_disks=_as(SampleKind.SLOW_DISK, self._slow_disks()),
+            slow_apiservers=_as(SampleKind.SLOW_APISERVER, self._slow_apiservers()),
             sees_controllers=any(bool((line[self._during] == 0).any()) for line in denied),
         )
 
@@ -251,8 +251,8 @@ def _combined(*parts: Mapping[str, Floats]) -> dict[str, Floats]:
     return found
 
 
-def _as(sign: Sign, found: Iterable[Measured]) -> tuple[Measured, ...]:
-    return tuple(replace(one, sign=sign) for one in found)
+def _as(kind: SampleKind, found: Iterable[Measured]) -> tuple[Measured, ...]:
+    return tuple(replace(one, kind=kind) for one in found)
 
 
 def _value(one: Measured) -> float:

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import tzinfo
 from typing import Final, NamedTuple, TypeVar
 
-from etcdscope.diagnose.period.facts import PeriodFacts, Reason, seconds_of
-from etcdscope.diagnose.period.lines import Measured, Sign
+from etcdscope.diagnose.period.facts import Ground, PeriodFacts, seconds_of
+from etcdscope.diagnose.period.lines import Measured, SampleKind
 from etcdscope.diagnose.period.times import Times
 from etcdscope.model.disruption import Disruption, Harm, Interval, united
 from etcdscope.model.impact import Total
@@ -22,7 +22,7 @@ _MOST_INCIDENTS: Final = 3
 _Timed = TypeVar("_Timed", Disruption, Measured)
 
 
-class Episode(NamedTuple):
+class Disturbance(NamedTuple):
     """``is_timed``: it lasted for the span. Otherwise it happened at some time within it."""
 
     span: Interval
@@ -40,21 +40,21 @@ def headline(facts: PeriodFacts) -> str:
     absences = united(span for own in facts.unobserved_members.values() for span in own)
     unobserved = f"{join_with_and(facts.unobserved_members)} for {length(seconds_of(absences))}"
     return {
-        Reason.DISRUPTED: _disturbed(facts),
-        Reason.SAMPLED_HARM: _disturbed(facts),
-        Reason.AFTERMATH: "etcd disturbed its clients shortly before, and the effects went on.",
-        Reason.NOT_YET: "This time has not been observed yet.",
-        Reason.ONLY_SUMMARIES: "Unknown: only hourly summaries of this time are stored.",
-        Reason.UNOBSERVED: "etcd was not observed at this time.",
-        Reason.PARTLY_OBSERVED: f"Unknown: etcd was observed for only {observed}.",
-        Reason.MEMBER_UNOBSERVED: f"Unknown: etcdscope did not observe {unobserved}.",
-        Reason.NO_SAMPLES: "Unknown: no measurements of this time are stored.",
-        Reason.UNCOUNTED: f"Unknown: the requests to {uncounted} were not all counted.",
-        Reason.SOMETIME_THAT_HOUR: "Unknown: etcd disturbed its clients at some time of that hour.",
-        Reason.UNRECORDED_INCIDENT: "Unknown: etcd had an incident, whose effect was not recorded.",
-        Reason.UNTIMED_ELECTION: "Unknown: etcd held an election, whose effect was not measured.",
-        Reason.UNDISTURBED: _undisturbed(facts),
-    }[facts.reason]
+        Ground.DISRUPTED: _disturbed(facts),
+        Ground.SAMPLED_HARM: _disturbed(facts),
+        Ground.AFTERMATH: "etcd disturbed its clients shortly before, and the effects went on.",
+        Ground.NOT_YET: "This time has not been observed yet.",
+        Ground.ONLY_SUMMARIES: "Unknown: only hourly summaries of this time are stored.",
+        Ground.UNOBSERVED: "etcd was not observed at this time.",
+        Ground.PARTLY_OBSERVED: f"Unknown: etcd was observed for only {observed}.",
+        Ground.MEMBER_UNOBSERVED: f"Unknown: etcdscope did not observe {unobserved}.",
+        Ground.NO_SAMPLES: "Unknown: no measurements of this time are stored.",
+        Ground.UNCOUNTED: f"Unknown: the requests to {uncounted} were not all counted.",
+        Ground.SOMETIME_THAT_HOUR: "Unknown: etcd disturbed its clients at some time of that hour.",
+        Ground.UNRECORDED_INCIDENT: "Unknown: etcd had an incident, whose effect was not recorded.",
+        Ground.UNTIMED_ELECTION: "Unknown: etcd held an election, whose effect was not measured.",
+        Ground.UNDISTURBED: _undisturbed(facts),
+    }[facts.ground]
 
 
 def affected_members(facts: PeriodFacts) -> list[str]:
@@ -99,14 +99,14 @@ def _apiserver_trouble(facts: PeriodFacts) -> str:
     return f"API server{'s' * several} {join_with_and(sorted(names))} {what}"
 
 
-def episodes(facts: PeriodFacts) -> list[Episode]:
+def disturbances(facts: PeriodFacts) -> list[Disturbance]:
     """Return what clients got, in order. A disruption keeps its own start and end."""
     found = [*facts.earlier_causes, *facts.of_etcd, *facts.of_kubernetes]
     recorded = [
-        Episode(span, _what_clients_got(parts), is_timed=True)
+        Disturbance(span, _what_clients_got(parts), is_timed=True)
         for span, parts in _together(found, _TOGETHER_SECONDS)
     ]
-    every = sorted((*recorded, *_sampled_episodes(facts, [one.span for one in recorded])))
+    every = sorted((*recorded, *_sampled_disturbances(facts, [one.span for one in recorded])))
     return [one._replace(say=one.say + _election_during(facts, one.span)) for one in every]
 
 
@@ -143,31 +143,33 @@ def subject_name(one: Disruption) -> str:
     return names.get(one.affected.kind, name)
 
 
-def _sampled_episodes(facts: PeriodFacts, recorded: Sequence[Interval]) -> Iterator[Episode]:
+def _sampled_disturbances(
+    facts: PeriodFacts, recorded: Sequence[Interval]
+) -> Iterator[Disturbance]:
     """Yield what only the samples show."""
     late = united((begin, end + _TOGETHER_SECONDS) for begin, end in recorded)
     every = (*facts.sampled_harm, *facts.samples.slow_apiservers)
     for span, group in _together([one for one in every if not one.overlaps_any(late)], 0.0):
-        yield Episode(span, " ".join(_sampled_sentences(group)), is_timed=False)
+        yield Disturbance(span, " ".join(_sampled_sentences(group)), is_timed=False)
 
 
 def _sampled_sentences(group: Sequence[Measured]) -> Iterator[str]:
-    def among(sign: Sign) -> list[Measured]:
-        return sorted((one for one in group if one.sign is sign), key=lambda one: -one.value)
+    def among(kind: SampleKind) -> list[Measured]:
+        return sorted((one for one in group if one.kind is kind), key=lambda one: -one.value)
 
-    if unserved := among(Sign.UNSERVED):
+    if unserved := among(SampleKind.UNSERVED):
         yield f"{_names(unserved)} had no leader, or failed etcdscope's reads."
-    if restarts := among(Sign.RESTART):
+    if restarts := among(SampleKind.RESTART):
         yield f"{_names(restarts)} started again after it had been down."
-    if failed := among(Sign.ERRORS):
+    if failed := among(SampleKind.ERRORS):
         yield f"{counted(sum(one.value for one in failed), 'request')} to {_names(failed)} failed."
-    if slow := among(Sign.SLOW_DISK):
+    if slow := among(SampleKind.SLOW_DISK):
         yield f"The fsyncs of {slow[0].who} took up to {duration(slow[0].value)} on average."
-    elif held := among(Sign.FSYNC):
+    elif held := among(SampleKind.FSYNC):
         yield f"An fsync of {held[0].who} took more than {duration(held[0].value / 2)}."
-    if held := among(Sign.READ):
+    if held := among(SampleKind.READ):
         yield f"A read through {held[0].who} took {duration(held[0].value)}."
-    if slow := among(Sign.SLOW_APISERVER):
+    if slow := among(SampleKind.SLOW_APISERVER):
         yield (
             f"{slow[0].what} requests to API server {slow[0].who} took up to"
             f" {duration(slow[0].value)} on average."
@@ -192,15 +194,19 @@ def by_code(found: Iterable[tuple[str, float]]) -> str:
 
 
 def _how_far_it_holds(facts: PeriodFacts) -> Iterator[str]:
-    reason = facts.reason
-    if reason in (Reason.NOT_YET, Reason.UNOBSERVED):
+    ground = facts.ground
+    if ground in (Ground.NOT_YET, Ground.UNOBSERVED):
         yield "That does not mean that etcd was fine."
-    elif reason in (Reason.PARTLY_OBSERVED, Reason.MEMBER_UNOBSERVED, Reason.UNCOUNTED):
+    elif ground in (
+        Ground.PARTLY_OBSERVED,
+        Ground.MEMBER_UNOBSERVED,
+        Ground.UNCOUNTED,
+    ):
         if not facts.sampled_harm:
             yield "What was observed shows no disturbance by etcd. The rest may have had one."
-    elif reason is Reason.NO_SAMPLES:
+    elif ground is Ground.NO_SAMPLES:
         yield "No disruption was recorded, but only a history has the counts that rule one out."
-    elif reason is Reason.UNDISTURBED and facts.samples.elections:
+    elif ground is Ground.UNDISTURBED and facts.samples.elections:
         yield "The leader changed, but no request was seen to fail or to hang."
     elif facts.gaps and not facts.has_only_summaries:
         yield f"{length(seconds_of(facts.gaps))} of this period were not observed."
@@ -210,7 +216,7 @@ def remarks(facts: PeriodFacts, zone: tzinfo) -> Iterator[str]:
     """Yield what a reader must know beside the headline."""
     times = Times(facts.period, zone)
     yield from _how_far_it_holds(facts)
-    if facts.reason is Reason.UNDISTURBED and _apiserver_trouble(facts):
+    if facts.ground is Ground.UNDISTURBED and _apiserver_trouble(facts):
         yield "The cause can be the API server itself, a webhook, or its network to etcd."
     if affected_members(facts):
         yield "No disturbance was measured on the other members."

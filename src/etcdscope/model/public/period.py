@@ -10,7 +10,7 @@ from etcdscope.model.public.reshaping import Moment
 AnswerWord = Literal["disturbed", "undisturbed", "not observed"]
 
 
-class EpisodeObject(Struct, frozen=True):
+class DisturbanceObject(Struct, frozen=True):
     """What clients got at one time. It may reach beyond the period. ``when``: its times as text."""
 
     since: Moment
@@ -45,7 +45,7 @@ class PeriodAnswer(Struct, frozen=True, kw_only=True, omit_defaults=True):
     until: Moment
     headline: str
     period: str
-    episodes: tuple[EpisodeObject, ...]
+    disturbances: tuple[DisturbanceObject, ...]
     remarks: tuple[str, ...]
     evidence: tuple[MeasurementObject, ...]
     limits: tuple[str, ...]

@@ -39,7 +39,7 @@ def answer_blocks(answer: PeriodAnswer | None) -> Iterator[Block]:
         return
     yield HeadingBlock(3, "Was it etcd?")
     yield " ".join((answer.headline, *answer.remarks))
-    yield from (f"{one.when}: {one.say}" for one in answer.episodes)
+    yield from (f"{one.when}: {one.say}" for one in answer.disturbances)
     if answer.evidence:
         yield ListBlock([Step(f"{one.label}: {one.say}") for one in answer.evidence])
     if answer.limits:

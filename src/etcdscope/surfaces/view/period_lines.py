@@ -5,7 +5,13 @@ from typing import Final
 
 import numpy as np
 
-from etcdscope.diagnose.period.lines import LONGEST_SCRAPE_SECONDS, Floats, LineKey, Lines, Measured
+from etcdscope.diagnose.period.lines import (
+    LONGEST_SCRAPE_SECONDS,
+    Floats,
+    LineKey,
+    Measured,
+    SampleLines,
+)
 from etcdscope.diagnose.period.samples import needed
 from etcdscope.model.disruption import Interval
 from etcdscope.model.signal import RAFT_STATE
@@ -17,12 +23,12 @@ from etcdscope.store.sampler import SLOT
 
 # A longer period is read from the hourly summaries. The day on which summer time ends has 25 hours.
 MAX_SAMPLED_SECONDS: Final = 25 * HOUR_SECONDS
-NO_LINES: Final = Lines(np.empty(0), SLOT, {})
+NO_LINES: Final = SampleLines(np.empty(0), SLOT, {})
 
 
 async def read_lines(
     archive: HistoryReader, stored_as: Sequence[str], names: Mapping[str, str], period: Interval
-) -> Lines:
+) -> SampleLines:
     """``stored_as``: the names of one cluster in the history. ``names``: of its members, by id."""
     there = {*await archive.clusters()}
     series = {key: await archive.known_series(key) for key in stored_as if key in there}
@@ -47,7 +53,7 @@ async def _read(
     names: Mapping[str, str],
     period: Interval,
     step: float,
-) -> Lines:
+) -> SampleLines:
     is_hourly, margin = step >= HOUR_SECONDS, max(step, LONGEST_SCRAPE_SECONDS)
     span = max(period[0] - margin, 0.0), period[1] + margin
     at = NO_LINES.at
@@ -80,4 +86,6 @@ async def _read(
                         Measured(run.begin, run.end, 1.0, names.get(one.member, one.member))
                     )
     # A Prometheus answers a long range with longer steps.
-    return Lines(at, float(at[1] - at[0]) if len(at) > 1 else step, values, names, tuple(leaders))
+    return SampleLines(
+        at, float(at[1] - at[0]) if len(at) > 1 else step, values, names, tuple(leaders)
+    )

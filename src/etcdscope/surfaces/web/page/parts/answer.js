@@ -44,8 +44,8 @@ function Said({ answer, cluster }) {
     <div class="answer-say">
       <h1><${Level} level=${answer.level} size=${30} quiet /><span>${answer.headline}</span></h1>
       <p class="answer-period tnum">${answer.period}<${CopyButton} text=${answer.text} shown=${shown} /></p>
-      ${answer.episodes.length > 0 && html`<ul class="answer-episodes">
-        ${answer.episodes.map((one) => html`<li key=${one.since}><a class="tnum" href=${to(one.since)}>${one.when}</a> <span>${one.say}</span></li>`)}
+      ${answer.disturbances.length > 0 && html`<ul class="answer-disturbances">
+        ${answer.disturbances.map((one) => html`<li key=${one.since}><a class="tnum" href=${to(one.since)}>${one.when}</a> <span>${one.say}</span></li>`)}
       </ul>`}
       ${answer.remarks.length > 0 && html`<p>${answer.remarks.join(" ")}</p>`}
       ${answer.limits.length > 0 && html`<p class="answer-limits">${answer.limits.join(" ")}</p>`}
