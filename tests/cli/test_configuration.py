@@ -66,6 +66,21 @@ def test_each_cluster_has_its_own_platform(path):
     assert [cluster.runs_in for cluster in loaded(path, text).clusters] == ["k3s", ""]
 
 
+def test_each_cluster_has_its_own_availability_target(path):
+    text = f"defaults.availability-target = 99.95\n{TWO}availability-target = '99.9 %'"
+
+    first, second = loaded(path, text).clusters
+
+    assert (first.availability_target, second.availability_target) == (0.9995, 0.999)
+    assert first.polls_like(replace(first, availability_target=None))
+
+
+@pytest.mark.parametrize("target", ["0.9995", "100", "-99", "nan", "'high'", "'99,95'", "'99 s'"])
+def test_an_availability_target_must_be_a_percentage(path, target):
+    with pytest.raises(SettingsError, match=r"clusters\.b.*such as 99\.95"):
+        loaded(path, f"{TWO}availability-target = {target}")
+
+
 def test_an_empty_string_is_not_set(path):
     agent = "[agent]\ndata-dir = ''\ntoken-file = ''\nwebhook-secret-file = ''\nslack = ['']\n"
     cluster = "[clusters.a]\npassword-file = ''\nkubeconfig = ''\ncert = ''\nbackups = ['']"

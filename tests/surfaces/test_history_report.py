@@ -19,8 +19,8 @@ from etcdscope.model.signal import DB_BYTES, HAS_LEADER, LINEARIZABLE_OK, LOOP_L
 from etcdscope.model.source import SourceName
 from etcdscope.store.history import History
 from etcdscope.store.persisted import MEMORY, NAME
+from etcdscope.surfaces.report.availability import percent
 from etcdscope.surfaces.report.objects import schema
-from etcdscope.surfaces.report.period import percent
 
 T0 = 1_700_000_000
 PERIOD = (f"--since={T0}", f"--until={T0 + 1000}")

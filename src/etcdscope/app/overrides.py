@@ -33,6 +33,7 @@ def override_settings(main: Settings, resource: str) -> Settings:
         labels=main.labels,
         limits=main.limits,
         acceptances=main.acceptances,
+        availability_target=main.availability_target,
         data_dir=main.data_dir,
     )
 

@@ -13,6 +13,7 @@ from etcdscope.surfaces.report.history import (
     ClusterHistory,
     read_history,
     stored_clusters,
+    with_target_and_changes,
     with_trends,
 )
 from etcdscope.surfaces.report.opening import with_answer
@@ -44,5 +45,6 @@ async def read_report(
         histories = []
         for one in chosen:
             history = await with_trends(archive, one, await read_history(archive, one, span, drawn))
+            history = await with_target_and_changes(archive, one, history, zone, time.time())
             histories.append(await with_answer(archive, one, history, time.time(), zone))
         return histories

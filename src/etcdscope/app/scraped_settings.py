@@ -103,6 +103,8 @@ def settings_of(cluster: ScrapedCluster, settings: Settings) -> Settings:
         else {**source.labels_of(cluster.name), **copied},
         limits=direct.limits if direct else source.limits_of(cluster.name),
         runs_in=(direct and direct.runs_in) or source.runs_in_of(cluster.name),
+        availability_target=(direct and direct.availability_target)
+        or source.availability_target_of(cluster.name),
         access=access,
         scraped=cluster,
         direct=direct and replace(direct, name=cluster.name),

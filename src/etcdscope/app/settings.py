@@ -30,6 +30,7 @@ _NOT_OF_POLLING = frozenset({
     "data_dir", "history_from", "record", "listen", "token", "write_token", "receivers",
     "external_url", "registry", "also", "prometheus", "shares", "own_health", "workers", "agents",
     "limits", "acceptances", "labels", "discovers", "problems", "partner", "silences",
+    "availability_target",
 })  # fmt: skip
 
 
@@ -54,12 +55,17 @@ class PrometheusSettings:
     discovered_at: float = float("-inf")
     runs_in: str = ""
     cluster_runs_in: Mapping[str, str] = field(default_factory=dict)
+    availability_target: float | None = None
+    cluster_availability_targets: Mapping[str, float | None] = field(default_factory=dict)
 
     def limits_of(self, cluster: str) -> Mapping[str, Limits]:
         return self.cluster_limits.get(cluster, self.limits)
 
     def runs_in_of(self, cluster: str) -> str:
         return self.cluster_runs_in.get(cluster) or self.runs_in
+
+    def availability_target_of(self, cluster: str) -> float | None:
+        return self.cluster_availability_targets.get(cluster, self.availability_target)
 
     def labels_of(self, cluster: str) -> Mapping[str, str]:
         return {name: value.replace("{cluster}", cluster) for name, value in self.labels.items()}
@@ -116,6 +122,7 @@ class Settings:
     registry: bool = True  # whether the agent counts keys and reads their changes
     protected_namespaces: tuple[str, ...] = ()
     compare_data_at: RecurringTime | None = None
+    availability_target: float | None = None  # a ratio
     also: tuple["Settings", ...] = ()
     prometheus: PrometheusSettings | None = None
     scraped: "ScrapedCluster | None" = None

@@ -90,8 +90,9 @@ class WatcherFactory:
         self._names = [*names]
 
     def configure(self, watcher: ClusterWatcher, one: Settings) -> None:
-        """Apply the settings that need no new watcher: thresholds and labels."""
+        """Apply the settings that need no new watcher: thresholds, labels and the target."""
         watcher.configure(self._start(one), one.labels)
+        watcher.availability_target = one.availability_target
         if self.shared.outbox:
             from etcdscope.sinks.tracking import ClusterLabels
 

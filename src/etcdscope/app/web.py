@@ -46,8 +46,11 @@ class ClusterPages:
         self._bench_records = bench_records
 
     def add(self, one: Settings, watcher: ClusterWatcher, logs: "Logs | None") -> None:
+        from etcdscope.surfaces.report.counters import ServiceCounters
         from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
 
+        counters = ServiceCounters(self._shared.clock.now())
+        watcher.add_publisher(lambda _, state: counters.take(state.window.persisted))
         handle = ClusterHandle(
             key=watcher.name or ONLY,
             name=watcher.name,
@@ -64,6 +67,8 @@ class ClusterPages:
             changes=_changes(one, watcher) if self._reads_keys and not one.scraped else None,
             close_event=watcher.close_event,
             is_override=bool(one.override),
+            availability_target=lambda: watcher.availability_target,
+            service_seconds=counters.seconds,
         )
         self._server.add(handle)
         watcher.add_publisher(lambda events, _: self._server.publish(handle.key, events))

@@ -161,6 +161,14 @@ class ClusterWatcher:
         remote = () if self._shared.history else self.former_names
         return tuple(dict.fromkeys(name for name in (self.key, *known, *remote) if name))
 
+    @property
+    def availability_target(self) -> float | None:
+        return self._persisted_states.availability_target
+
+    @availability_target.setter
+    def availability_target(self, target: float | None) -> None:
+        self._persisted_states.availability_target = target
+
     def add_publisher(self, publish: Publish) -> None:
         self._publishers.append(publish)
 

@@ -18,13 +18,16 @@ from typing import Concatenate, Final, ParamSpec, TypeVar
 
 import apsw
 
+from etcdscope.diagnose.disruption_cause import DisruptionCause
+from etcdscope.model.cluster_setup import ClusterSetup
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.model.source import SourceName
-from etcdscope.store import charts, disruptions, flight, ledger, summaries
+from etcdscope.store import causes, charts, coverage, disruptions, flight, ledger, setups, summaries
 from etcdscope.store.charts import Wanted
 from etcdscope.store.codec import FrameTally
+from etcdscope.store.coverage import Coverage
 from etcdscope.store.database import FILE, open_for_reading, translated
 from etcdscope.store.facts import Made, UnknownFact
 from etcdscope.store.series import Points, Run
@@ -125,6 +128,31 @@ class Archive:
     async def samples_expired_before(self, cluster: str) -> float:
         """Return the time before which there are only summaries; 0 if no day has expired."""
         return await self._of(summaries.samples_expired_before, cluster)
+
+    async def coverage(
+        self, cluster: str, signals: Collection[str], hours: range
+    ) -> dict[str, Coverage]:
+        return await self._of(coverage.read, cluster, signals, hours)
+
+    # --- availability ----------------------------------------------------------------------------
+
+    async def record_of_all(self, cluster: str, begin: float, end: float) -> ServiceRecord:
+        """Like ``record``, without the disruptions of single members and API servers."""
+        return await self._of(disruptions.read, cluster, begin, end, parts=False)
+
+    async def recorded_until(self, cluster: str) -> float:
+        return await self._of(disruptions.recorded_until, cluster)
+
+    async def first_time(self, cluster: str) -> float:
+        """Return when the service record or the samples begin; infinity if there are neither."""
+        recorded_from = await self._of(disruptions.recorded_from, cluster)
+        return min(recorded_from, await self._of(summaries.first_time, cluster))
+
+    async def causes(self, cluster: str, begin: float, end: float) -> list[DisruptionCause]:
+        return await self._of(causes.read, cluster, begin, end)
+
+    async def setups(self, cluster: str) -> list[ClusterSetup]:
+        return await self._of(setups.read, cluster)
 
     # --- events and incidents --------------------------------------------------------------------
 

@@ -58,7 +58,7 @@ def draw(
         return [Points(at, line) for line in _hourly_lines(connection, cluster, wanted, grid)]
     lines: list[list[Floats]] = [[] for _ in wanted]
     for piece in _pieces(grid):
-        fresh = _fresh_rows(connection, cluster, piece.first, piece.last)
+        fresh = fresh_rows(connection, cluster, piece.first, piece.last)
         for line, one in zip(lines, wanted, strict=True):
             line.append(_line(connection, cluster, one, piece, fresh))
     return [Points(at, np.concatenate(line)) for line in lines]
@@ -68,7 +68,7 @@ def _hourly_lines(
     connection: apsw.Connection, cluster: int, wanted: Sequence[Wanted], grid: _Grid
 ) -> Iterator[Floats]:
     hours, hours_a_step = range(grid.first // LENGTH, grid.last // LENGTH), grid.slots // LENGTH
-    fresh = _fresh_rows(connection, cluster, grid.first, grid.last)
+    fresh = fresh_rows(connection, cluster, grid.first, grid.last)
     due = summaries.due_hours(connection, cluster, hours, fresh)
     for one in wanted:
         whole = np.full(len(hours) // hours_a_step, np.nan)
@@ -118,7 +118,7 @@ def _series(connection: apsw.Connection, cluster: int, wanted: Wanted) -> list[t
     )
 
 
-def _fresh_rows(
+def fresh_rows(
     connection: apsw.Connection, cluster: int, first: int, last: int
 ) -> list[samples.FreshRow]:
     found = connection.execute(
@@ -134,7 +134,7 @@ def lane(
 ) -> list[Run]:
     """Return the values of a state signal over time."""
     first, last = floor(begin / SLOT), ceil(end / SLOT)
-    fresh = _fresh_rows(connection, cluster, first, last)
+    fresh = fresh_rows(connection, cluster, first, last)
     found = []
     for series, _ in _series(connection, cluster, wanted):
         values = samples.load(connection, series, first, last, fresh)

@@ -37,6 +37,13 @@ CREATE INDEX IF NOT EXISTS disruption_by_end ON disruption (until);
 CREATE TABLE IF NOT EXISTS observed (
   cluster INTEGER NOT NULL, began REAL NOT NULL, until REAL NOT NULL,
   PRIMARY KEY (cluster, began)) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS cause (
+  incident TEXT PRIMARY KEY, cluster INTEGER NOT NULL, began REAL NOT NULL, until REAL NOT NULL,
+  rank INTEGER NOT NULL, cause TEXT NOT NULL, text TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS cause_by_time ON cause (cluster, until);
+CREATE TABLE IF NOT EXISTS setup (
+  cluster INTEGER NOT NULL, at REAL NOT NULL, members BLOB NOT NULL, kubernetes INTEGER NOT NULL,
+  PRIMARY KEY (cluster, at)) WITHOUT ROWID;
 """
 # This only lists the hours, by the index. The agent summarizes them while it monitors.
 _ALL_HOURS_ARE_DUE: Final = """

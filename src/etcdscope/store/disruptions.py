@@ -1,5 +1,6 @@
 """The tables of the service record: the disruptions, and the spans that the record covers."""
 
+from math import inf
 from typing import Final
 
 import apsw
@@ -28,9 +29,12 @@ def _series(one: Disruption) -> str:
     return f"{one.affected.kind}/{one.affected.name}/{one.requests}/{one.witness}"
 
 
-def read(connection: apsw.Connection, cluster: int, begin: float, end: float) -> ServiceRecord:
+def read(
+    connection: apsw.Connection, cluster: int, begin: float, end: float, *, parts: bool = True
+) -> ServiceRecord:
     """Return the disruptions that overlap a period, and all spans.
 
+    ``parts``: also those of single members and API servers, which are by far the most.
     A history that only an earlier release has written has no record.
     """
     if connection.pragma("user_version") < _FIRST_FORMAT:
@@ -38,8 +42,26 @@ def read(connection: apsw.Connection, cluster: int, begin: float, end: float) ->
     query = "SELECT began, until FROM observed WHERE cluster = ? ORDER BY began"
     spans = tuple((began, until) for began, until in rows(connection, query, (cluster,)))
     query = "SELECT data FROM disruption WHERE cluster = ? AND began <= ? AND until >= ?"
+    if not parts:
+        query += " AND series NOT LIKE 'member/%' AND series NOT LIKE 'apiserver/%'"
     found = read_values(connection, Disruption, f"{query} ORDER BY began", cluster, end, begin)
     return ServiceRecord(spans, tuple(found))
+
+
+def recorded_until(connection: apsw.Connection, cluster: int) -> float:
+    """Return the end of the record, 0 if there is none."""
+    if connection.pragma("user_version") < _FIRST_FORMAT:
+        return 0.0
+    [(until,)] = rows(connection, "SELECT max(until) FROM observed WHERE cluster = ?", (cluster,))
+    return float(until or 0.0)
+
+
+def recorded_from(connection: apsw.Connection, cluster: int) -> float:
+    """Return the start of the record, infinity if there is none."""
+    if connection.pragma("user_version") < _FIRST_FORMAT:
+        return inf
+    [(began,)] = rows(connection, "SELECT min(began) FROM observed WHERE cluster = ?", (cluster,))
+    return inf if began is None else float(began)
 
 
 def forget(connection: apsw.Connection, before: float) -> None:

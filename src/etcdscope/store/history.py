@@ -10,6 +10,7 @@ from pathlib import Path
 from threading import Lock as Mutex
 from typing import Any, Final
 
+from etcdscope.model.cluster_setup import ClusterSetup
 from etcdscope.model.disruption import ServiceRecord, merge
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreHealth
@@ -145,6 +146,11 @@ class History:
         with self._mutex:
             batch = self._batch(cluster)
             batch.record = ServiceRecord(record.spans, merge(batch.record.disruptions, changed))
+
+    def keep_setup(self, cluster: str, setup: ClusterSetup) -> None:
+        """Write the members and their versions with the next batch, if they have changed."""
+        with self._mutex:
+            self._batch(cluster).setups.append(setup)
 
     def persist(self, cluster: str, key: str, value: object, *, promptly: bool = True) -> None:
         """Save a value within a second, or else with the next batch."""

@@ -54,6 +54,11 @@ def line_of(rows: Floats, hours: int, how: How, bounds: str) -> Floats:
     return totals[:, _SUM] / totals[:, _COUNT]
 
 
+def sampling_of(rows: Floats) -> tuple[Floats, Floats, Floats]:
+    """Return for each hour of a number its samples, the seconds that they span, and the lowest."""
+    return rows[:, _COUNT], rows[:, _SECONDS], rows[:, _MIN]
+
+
 def pack_day(rows: Floats) -> bytes:
     """Encode the rows of a day. The same bytes of neighbouring hours compress well together."""
     planes = np.ascontiguousarray(rows, "<f8").view(np.uint8).T

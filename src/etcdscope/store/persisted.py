@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from etcdscope.model.cluster_setup import ClusterSetup
 from etcdscope.model.disruption import Harm
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.timeseries.window import Window
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
 SAVE_EVERY: Final = 5.0
 MEMORY: Final = "memory"
 NAME: Final = "name"
+AVAILABILITY_TARGET: Final = "availability-target"
 # A renamed cluster keeps its key. A new cluster with its old name gets a key such as prod~2.
 REUSED_NAME_MARK: Final = "~"
 
@@ -22,6 +24,7 @@ class PersistedStates:
     """Stores the state of one cluster, and finds it again by its endpoints or configured name.
 
     ``key``: its name in the history; without one, its id at first contact.
+    ``availability_target``: it is stored for `report`, which reads no configuration.
     """
 
     def __init__(self, history: "History | None", name: str = "", key: str = "") -> None:
@@ -29,6 +32,9 @@ class PersistedStates:
         self._key = key
         self._name, self._named = name, ""
         self._kept, self._at = PersistedState(), 0.0
+        self._setup = ClusterSetup(0.0, ())
+        self.availability_target: float | None = None
+        self._kept_target: tuple[str, float | None] | None = None
 
     async def claim(self, former_names: Sequence[str] = ()) -> tuple[str, ...]:
         """Return the keys of this cluster in the history, and store its present name with them."""
@@ -70,6 +76,12 @@ class PersistedStates:
             if self._name and self._named != key:
                 self._history.persist(key, NAME, self._name)
                 self._named = key
+            if self._kept_target != (key, self.availability_target):
+                self._kept_target = key, self.availability_target
+                self._history.persist(key, AVAILABILITY_TARGET, self.availability_target)
+            if not (setup := ClusterSetup.of(persisted, window.now)).is_like(self._setup):
+                self._history.keep_setup(key, setup)
+                self._setup = setup
             self._kept, self._at = persisted, window.now
 
 

@@ -79,8 +79,22 @@ def _stored(connection: apsw.Connection, series: int, width: int, hours: range) 
 
 
 def samples_expired_before(connection: apsw.Connection, cluster: int) -> float:
-    if not _has_summaries(connection):
+    day, hour = _first_day_and_hour(connection, cluster)
+    if day == inf:
         return 0.0
+    return hour * LENGTH * SLOT if hour == inf or day < hour // HOURS_A_DAY else 0.0
+
+
+def first_time(connection: apsw.Connection, cluster: int) -> float:
+    """Return the start of the first hour with samples, or of an earlier day with summaries."""
+    day, hour = _first_day_and_hour(connection, cluster)
+    return (day * HOURS_A_DAY if (day + 1) * HOURS_A_DAY <= hour else hour) * LENGTH * SLOT
+
+
+def _first_day_and_hour(connection: apsw.Connection, cluster: int) -> tuple[float, float]:
+    """Return the first day with summaries and the first hour with samples; infinity for none."""
+    if not _has_summaries(connection):
+        return inf, inf
     [(day, hour)] = rows(
         connection,
         "SELECT min((SELECT min(day) FROM summary WHERE series = series.id)),"
@@ -88,11 +102,7 @@ def samples_expired_before(connection: apsw.Connection, cluster: int) -> float:
         " FROM series WHERE cluster = ?",
         (cluster,),
     )
-    if day is None:
-        return 0.0
-    if hour is None:
-        return inf
-    return hour * LENGTH * SLOT if day < hour // HOURS_A_DAY else 0.0
+    return inf if day is None else day, inf if hour is None else hour
 
 
 def oldest_due_hour(connection: apsw.Connection) -> int | None:

@@ -12,11 +12,12 @@ from typing import Final
 
 import apsw
 
+from etcdscope.model.cluster_setup import ClusterSetup
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.runtime.threads import Breaks
-from etcdscope.store import disruptions, flight, ledger, samples, summaries
+from etcdscope.store import causes, disruptions, flight, ledger, samples, setups, summaries
 from etcdscope.store.chunks import LENGTH
 from etcdscope.store.codec import FrameError, FrameTally, decode, frames
 from etcdscope.store.database import (
@@ -61,6 +62,7 @@ class Batch:
     events: list[Event] = field(default_factory=list)
     memory: dict[str, bytes] = field(default_factory=dict)
     record: ServiceRecord = field(default_factory=ServiceRecord)  # what has changed in it
+    setups: list[ClusterSetup] = field(default_factory=list)
 
 
 @dataclass(slots=True)
@@ -239,6 +241,11 @@ class StoreWriter:
                 ledger.write_event(connection, cluster, event)
             except UnknownFact as error:
                 log.error("cannot store an event: %s", error)  # noqa: TRY400 - no traceback needed
+            else:
+                if event.incident:
+                    causes.write(connection, cluster, event.incident)
+        for setup in batch.setups:
+            setups.write(connection, cluster, setup)
         for key, data in batch.memory.items():
             ledger.persist(connection, cluster, key, data)
         if batch.record.spans:
@@ -274,6 +281,7 @@ class StoreWriter:
                 continue
             into = joined.setdefault(parcel.cluster, _Parcel(parcel.cluster, Batch()))
             into.batch.events += parcel.batch.events
+            into.batch.setups += parcel.batch.setups
             into.batch.memory |= parcel.batch.memory
             into.batch.record = ServiceRecord.joined((into.batch.record, parcel.batch.record))
         for parcel in joined.values():
@@ -350,7 +358,8 @@ class StoreWriter:
             more = self._forget_samples() or more
             ledger.forget(connection, now - settings.events_seconds)
             oldest = now - settings.summaries_seconds
-            disruptions.forget(connection, oldest - oldest % _DAY)
+            for table in (disruptions, causes, setups):
+                table.forget(connection, oldest - oldest % _DAY)
         spare = max(_SPARE_PAGES, _SPARE_SHARE * connection.pragma("page_count"))
         if connection.pragma("freelist_count") > spare:
             connection.execute("PRAGMA incremental_vacuum(1024)").fetchall()

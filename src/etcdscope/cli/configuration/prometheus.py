@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Group, Parameter
 
 from etcdscope.cli.configuration.file import Configuration, read
-from etcdscope.cli.configuration.settings import configured, platform_of, with_file
+from etcdscope.cli.configuration.settings import configured, platform_of, target_of, with_file
 from etcdscope.cli.flags.access import CaCert, Cert, Cluster, Insecure, Key
 from etcdscope.cli.flags.periods import period_end
 from etcdscope.cli.process.running import run
@@ -141,6 +141,8 @@ def through(
     asked = replace(prometheus.settings(security, file), direct=configured(file))
     if cluster.runs_in:
         asked = replace(asked, runs_in=platform_of(cluster), cluster_runs_in={})
+    if target := target_of(cluster):
+        asked = replace(asked, availability_target=target, cluster_availability_targets={})
     settings = sharded(replace(settings, prometheus=asked), shard)
     settings, notices = run(discovered(settings, asked, waits=waits))
     notice(*notices)
@@ -149,6 +151,7 @@ def through(
 
 _FOR_PROMETHEUS = frozenset({
     "cacert", "cert", "key", "user", "password", "insecure_skip_tls_verify", "config", "runs_in",
+    "availability_target",
 })  # fmt: skip
 
 

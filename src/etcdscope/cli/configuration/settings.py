@@ -168,6 +168,10 @@ def with_file(source: "PrometheusSettings", file: Configuration) -> "PrometheusS
         labels=file.defaults.cluster().labels or {},
         runs_in=platform_of(file.defaults.cluster()),
         cluster_runs_in={name: platform_of(file.table_of(name).cluster()) for name in file.tables},
+        availability_target=target_of(file.defaults.cluster()),
+        cluster_availability_targets={
+            name: target_of(file.table_of(name).cluster()) for name in file.tables
+        },
     )
 
 
@@ -226,6 +230,7 @@ def _settings(
         access=access,
         kubernetes=kubernetes,
         runs_in=platform_of(one),
+        availability_target=target_of(one),
         backups=tuple(one.backups or ()),
         protected_namespaces=_patterns(one.protected_namespace or ()),
         compare_data_at=None
@@ -250,6 +255,22 @@ def platform_of(one: Cluster) -> str:
     if reason := not_a_place(one.runs_in.lower()):
         raise SettingsError(f"--runs-in {reason}")
     return one.runs_in.lower()
+
+
+def target_of(one: Cluster) -> float | None:
+    """Return the availability target as a ratio. Errors: SettingsError."""
+    if one.availability_target is None:
+        return None
+    from etcdscope.inputs.numbers import split_quantity
+
+    found = split_quantity(str(one.availability_target))
+    # A ratio such as 0.9995 must not pass for a percentage.
+    if found is None or found[1] not in ("", "%") or not 1 < found[0] < 100:
+        raise SettingsError(
+            f"--availability-target {one.availability_target}: write a percentage above 1 and"
+            " below 100, such as 99.95."
+        )
+    return round(found[0] / 100, 12)
 
 
 def _kubernetes(one: Cluster) -> "KubernetesSettings | None":

@@ -168,6 +168,14 @@ class Cluster:
             " its writes meanwhile. Default: never.",
         ),
     ] = None
+    availability_target: Annotated[
+        float | str | None,
+        Parameter(
+            group=SOURCES,
+            help="Percentage of each month in which changes must be saved, such as 99.95. The web"
+            " UI and reports show how much outage it still allows.",
+        ),
+    ] = None
     runs_in: Annotated[
         str | None,
         Parameter(

@@ -1,6 +1,7 @@
-"""The incidents and the receivers of several agents, each as one list."""
+"""The incidents, the availability and the receivers of several agents, each as one list."""
 
 import asyncio
+from collections.abc import Callable
 from http import HTTPStatus
 from typing import TypeVar
 from urllib.parse import urlencode
@@ -11,6 +12,7 @@ from etcdscope.model.records import replace
 from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.clusters import Federation
 from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.availability import ClusterMonth, FleetMonthObject, MonthQuery, month_of
 from etcdscope.surfaces.web.fleet_incidents import (
     FleetIncident,
     FleetIncidentsObject,
@@ -42,6 +44,22 @@ async def federated_incidents(
         rows += (row for row in named if row.key in shown)
         failures += answer.failures
     return most_important(rows, failures, truncated=any(one.truncated for one in answers.values()))
+
+
+async def federated_months(
+    federation: Federation, now: Callable[[], float], query: MonthQuery
+) -> FleetMonthObject:
+    """Return the month of each cluster from the agent that shows it."""
+    month = month_of(query, now())
+    path = f"/availability?{urlencode({'month': month.key, 'timezone': query.timezone})}"
+    answers, failures = await _ask_all(federation, path, FleetMonthObject)
+    rows: list[ClusterMonth] = []
+    for agent, answer in answers.items():
+        shown = {*federation.of(agent)}
+        named = (replace(row, key=federation.key(agent, row.key)) for row in answer.clusters)
+        rows += (row for row in named if row.key in shown)
+        failures += answer.failures
+    return FleetMonthObject(clusters=tuple(rows), failures=tuple(dict.fromkeys(failures)))
 
 
 class FederatedReceivers:

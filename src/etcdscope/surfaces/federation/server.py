@@ -20,10 +20,14 @@ from etcdscope.surfaces.federation.agent import (
     whole,
 )
 from etcdscope.surfaces.federation.clusters import Federation, RemoteCluster, renamed
-from etcdscope.surfaces.federation.listings import FederatedReceivers, federated_incidents
+from etcdscope.surfaces.federation.listings import (
+    FederatedReceivers,
+    federated_incidents,
+    federated_months,
+)
 from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.federation.silences import FederatedSilences
-from etcdscope.surfaces.web import fleet_incidents, recording
+from etcdscope.surfaces.web import availability, fleet_incidents, recording
 from etcdscope.surfaces.web.answers import EVENT_STREAM_HEADERS, Refusal, error
 from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.clusters import (
@@ -100,6 +104,7 @@ def _routes(
     yield web.get(f"{BASE}/events", _events(all_))
     own = {route.path: route for route in fleet_routes(all_.clusters, all_.hub, now)}
     own["/incidents"] = fleet_incidents.route(partial(federated_incidents, all_))
+    own["/availability"] = availability.fleet_route(partial(federated_months, all_, now))
     silences = LocalSilences(control.outbox) if control.outbox else FederatedSilences(all_)
     receivers = LocalReceivers(control.outbox) if control.outbox else FederatedReceivers(all_)
     api = Api({}, {}, all_.hub, now, silences, receiver_backend=receivers, outbox=control.outbox)

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import tzinfo
 from typing import Final
 
 import numpy as np
 
-from etcdscope.model.disruption import KUBERNETES_API, Disruption, Interval, ServiceRecord
-from etcdscope.model.finding import CLUSTER
+from etcdscope.model.disruption import Disruption, Interval, ServiceRecord
 from etcdscope.model.incident import Event, Incident, Verdict, warnings_and_critical
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.public.period import PeriodAnswer
@@ -15,19 +15,17 @@ from etcdscope.model.public.retrospect import at_its_worst, began_at, over_at
 from etcdscope.model.records import replace
 from etcdscope.model.values.kubernetes import KubernetesUse
 from etcdscope.store.archive import Archive
-from etcdscope.store.persisted import MEMORY, NAME
-from etcdscope.surfaces.report.availability import Availability, availability_in, in_a_row
+from etcdscope.store.persisted import AVAILABILITY_TARGET, MEMORY, NAME
+from etcdscope.surfaces.report.allowance import Allowance, allowance_of
+from etcdscope.surfaces.report.availability import Availability
+from etcdscope.surfaces.report.change_effects import ChangeEffect, read_change_effects
 from etcdscope.surfaces.report.comparison import (
     PeriodFigures,
     QuotaDate,
     read_figures,
     read_quota_date,
 )
-from etcdscope.surfaces.report.older_availability import (
-    WriteOutage,
-    availability_by_samples,
-    outages_of,
-)
+from etcdscope.surfaces.report.service_history import ServiceHistory, read_service
 from etcdscope.surfaces.view.chart_data import (
     Drawn,
     TimeSpan,
@@ -75,12 +73,11 @@ class ClusterHistory:
     """``incidents``: as they were at the end of the span, but each at its highest severity.
 
     ``last_verdict``: the one that held at the last observation in the span.
-    ``availability``: of etcd. ``of_kubernetes``: of its API servers, where those are known.
     """
 
     name: str
     span: Interval
-    availability: Availability
+    service: ServiceHistory
     incidents: tuple[Incident, ...]
     still_open: tuple[Incident, ...]
     growth: tuple[DatabaseGrowth, ...]
@@ -89,9 +86,18 @@ class ClusterHistory:
     figures_before: PeriodFigures | None = None
     quota_date: QuotaDate | None = None
     last_verdict: Verdict | None = None
-    of_kubernetes: Availability | None = None
     disruptions: tuple[Disruption, ...] = ()
     answer: PeriodAnswer | None = None
+    allowance: Allowance | None = None
+    changes: tuple[ChangeEffect, ...] = ()
+
+    @property
+    def availability(self) -> Availability:
+        return self.service.etcd
+
+    @property
+    def of_kubernetes(self) -> Availability | None:
+        return self.service.kubernetes
 
     def seconds_of(self, incident: Incident) -> float:
         """Return its time within the span; that of an open one up to the last observation."""
@@ -139,13 +145,12 @@ async def read_history(
     archive: Archive, cluster: StoredCluster, span: Interval, charts: Sequence[str]
 ) -> ClusterHistory:
     begin, end = span
-    incidents, still_open, outages, names = [], [], list[WriteOutage](), dict(cluster.members)
+    incidents, still_open, names = [], [], dict(cluster.members)
     for stored in await incidents_of(archive, cluster, span):
         events = [event for event in await events_of(archive, cluster, stored) if event.at <= end]
         versions = [event.incident for event in events if event.incident] or [stored]
         incidents.append(at_its_worst(versions))
         still_open += [one for one in versions[-1:] if one.open]
-        outages += outages_of(stored, events, end)
         names = {**stored.names, **names}
 
     samples_begin = max([await archive.samples_expired_before(key) for key in cluster.keys])
@@ -155,28 +160,18 @@ async def read_history(
         grid = TimeSpan(begin, end, in_whole_hours(step) if begin < samples_begin else step)
         return await draw_history([BY_ID[one] for one in ids], grid, names, archive, cluster.keys)
 
-    record = await record_of(archive, cluster, span)
-    recorded_from = min(max(record.began, begin), end)
-    periods = availability_in(record, CLUSTER, (recorded_from, end)).periods
-    if begin < recorded_from:
-        older = begin, recorded_from
-        periods = (
-            await availability_by_samples(archive, cluster.keys, older, outages)
-        ).periods + periods
-    affected = {one.affected for one in record.disruptions}
-    has_kubernetes = recorded_from < end and (
-        cluster.under_kubernetes or KUBERNETES_API in affected
+    service = await read_service(
+        archive, cluster.keys, span, under_kubernetes=cluster.under_kubernetes
     )
     return ClusterHistory(
         cluster.name,
         span,
-        in_a_row(periods),
+        service,
         tuple(incidents),
         tuple(still_open),
         tuple(_growth(*await drawn(("db-size", "db-in-use", "quota-used"), SIZE_POINTS))),
         tuple(chart for chart in await drawn(charts, CHART_POINTS) if chart.lines),
-        of_kubernetes=availability_in(record, KUBERNETES_API, span) if has_kubernetes else None,
-        disruptions=record.disruptions,
+        disruptions=(await record_of(archive, cluster, span)).disruptions,
     )
 
 
@@ -200,6 +195,19 @@ async def with_trends(
         figures=await read_figures(archive, cluster.keys, history.span, len(own)),
         figures_before=await read_figures(archive, cluster.keys, before, len(earlier)),
         quota_date=date,
+    )
+
+
+async def with_target_and_changes(
+    archive: Archive, cluster: StoredCluster, history: ClusterHistory, zone: tzinfo, now: float
+) -> ClusterHistory:
+    """Add the allowance of the agent's target, and what upgrades and new members have changed."""
+    targets = [await archive.recall(key, AVAILABILITY_TARGET) for key in cluster.keys]
+    target = next((one for one in reversed(targets) if isinstance(one, float)), None)
+    return replace(
+        history,
+        allowance=allowance_of(history.service, target, zone, now),
+        changes=tuple(await read_change_effects(archive, cluster.keys, history.service, now)),
     )
 
 

@@ -17,8 +17,11 @@ from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.surfaces.cluster_facts import versions_of
+from etcdscope.surfaces.report.allowance import Allowance
 from etcdscope.surfaces.report.availability import Availability, ServiceState
+from etcdscope.surfaces.report.change_effects import BeforeAndAfter, Outcome
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
+from etcdscope.surfaces.report.costs import greatest_costs
 from etcdscope.surfaces.report.history import ClusterHistory
 from etcdscope.surfaces.report.postmortem import Postmortem
 from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
@@ -40,6 +43,33 @@ class AvailabilityObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     unavailable_seconds: float
     not_observed_seconds: float
     periods: tuple[StatePeriodObject, ...]
+    slow_seconds: float = 0.0
+
+
+class CostObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One of the longest outages, or periods of slow or failing requests."""
+
+    since: Moment
+    until: Moment
+    is_outage: bool
+    seconds: float
+    text: str
+    cause: str | None = None
+    cause_text: str | None = None
+    incident: str | None = None
+
+
+class SetupChangeObject(Struct, frozen=True, kw_only=True):
+    """An upgrade or a change of members, with the latencies in ``hours`` of a similar load."""
+
+    since: Moment
+    until: Moment
+    change: str
+    outcome: Outcome
+    text: str
+    hours: int
+    latencies: tuple[BeforeAndAfter, ...]
+    loads: tuple[BeforeAndAfter, ...]
 
 
 class DatabaseGrowthObject(Struct, frozen=True):
@@ -89,6 +119,10 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
     backup: BackupObject | None = None
     kubernetes: AvailabilityObject | None = None
     disruptions: tuple[DisruptionObject, ...] = ()
+    slow_seconds: float = 0.0
+    allowance: Allowance | None = None
+    costs: tuple[CostObject, ...] = ()
+    changes: tuple[SetupChangeObject, ...] = ()
 
 
 class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -121,6 +155,7 @@ def _availability(availability: Availability) -> AvailabilityObject:
         available_seconds=round(availability.seconds(ServiceState.AVAILABLE), 3),
         unavailable_seconds=round(availability.seconds(ServiceState.UNAVAILABLE), 3),
         not_observed_seconds=round(availability.seconds(ServiceState.NOT_OBSERVED), 3),
+        slow_seconds=round(availability.slow_seconds, 3),
         periods=tuple(
             StatePeriodObject(moment(one.begin), moment(one.end), one.state.label)
             for one in availability.periods
@@ -136,6 +171,15 @@ def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
         answer=cluster.answer,
         kubernetes=_availability(cluster.of_kubernetes) if cluster.of_kubernetes else None,
         disruptions=disruption_objects(cluster.disruptions),
+        allowance=cluster.allowance,
+        costs=tuple(
+            reshape(CostObject, one, since=moment(one.began), until=moment(one.until))
+            for one in greatest_costs(cluster.service)[0]
+        ),
+        changes=tuple(
+            reshape(SetupChangeObject, one, since=moment(one.began), until=moment(one.until))
+            for one in cluster.changes
+        ),
         incidents=tuple(map(latest_line, cluster.incidents)),
         short_faults=short_faults(cluster.incidents),
         versions=versions_of(cluster.last_verdict),

@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from datetime import tzinfo
-from math import floor
 from typing import Final
 
 from etcdscope.model.disruption import Interval
@@ -14,11 +13,12 @@ from etcdscope.model.incident import Incident, Step, warnings_and_critical
 from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.text.formatting import count, duration, elapsed, length, moment, share, size
 from etcdscope.model.text.impact import impact_sentences, impact_text
-from etcdscope.surfaces.report.availability import Availability, ServiceState
+from etcdscope.surfaces.report.availability import Availability, ServiceState, percent
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
 from etcdscope.surfaces.report.last_state import last_state_blocks
+from etcdscope.surfaces.report.month_blocks import month_blocks
 from etcdscope.surfaces.report.opening import answer_blocks
 from etcdscope.surfaces.report.short_episodes import short_faults
 
@@ -29,11 +29,6 @@ DAY: Final = 86_400.0
 
 def timestamp(at: float, zone: tzinfo) -> str:
     return f"{moment(at, zone):%Y-%m-%d %H:%M:%S}"
-
-
-def percent(ratio: float | None) -> str:
-    """Round down, so that an outage never reads as 100 %."""
-    return "unknown" if ratio is None else f"{floor(round(ratio * 1e5, 6)) / 1e3:g} %"
 
 
 def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[Block]:
@@ -49,6 +44,7 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         yield from last_state_blocks(cluster, zone)
         yield HeadingBlock(3, "Availability")
         yield from availability_of(cluster, cluster.span, zone)
+        yield from month_blocks(cluster, zone)
         if measured := impact_sentences(
             within(cluster.disruptions, cluster.span), over=True, with_gaps=False
         ):
@@ -73,7 +69,8 @@ def _overview(cluster: ClusterHistory, zone: tzinfo) -> tuple[str, ...]:
         str(len(warnings_and_critical(found))) for found in (cluster.incidents, cluster.still_open)
     )
     full = _date(cluster.quota_date.likely, zone) if cluster.quota_date else "no forecast"
-    return cluster.name, percent(cluster.availability.ratio), percent(observed), *counts, full
+    available = percent(cluster.availability.ratio, cluster.availability.observed_seconds)
+    return cluster.name, available, percent(observed), *counts, full
 
 
 def availability_of(cluster: ClusterHistory, span: Interval, zone: tzinfo) -> Iterator[Block]:
@@ -89,11 +86,13 @@ def _availability(availability: Availability, subject: str, zone: tzinfo) -> Ite
     if availability.ratio is None:
         yield "The cluster was not observed in this time, so its availability is unknown."
         return
+    slow = availability.slow_seconds
     yield (
-        f"{subject} for {percent(availability.ratio)} of the"
+        f"{subject} for {percent(availability.ratio, availability.observed_seconds)} of the"
         f" {elapsed(availability.observed_seconds)} observed."
         f" Unavailable: {_exactly(availability.seconds(ServiceState.UNAVAILABLE))}."
         f" Not observed: {elapsed(availability.seconds(ServiceState.NOT_OBSERVED))}."
+        + (f" Slow: {length(slow)}." if slow else "")
     )
     yield availability
     periods = [one for one in availability.periods if one.state is not ServiceState.AVAILABLE]

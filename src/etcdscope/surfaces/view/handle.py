@@ -27,6 +27,7 @@ class ClusterHandle:
     ``trouble``: why it cannot be monitored; empty while it can.
     ``close_event``: passes a closure to the next evaluation, and returns whether there will be one.
     ``is_override``: it was found beside a main etcd, which the routes without a key still mean.
+    ``service_seconds``: counters by service and state, such as ("etcd", "available").
     """
 
     key: str
@@ -44,3 +45,5 @@ class ClusterHandle:
     former_names: tuple[str, ...] = ()
     close_event: Callable[[Closure], bool] = lambda _: False
     is_override: bool = False
+    availability_target: Callable[[], float | None] = lambda: None
+    service_seconds: Callable[[], Mapping[tuple[str, str], float]] = dict

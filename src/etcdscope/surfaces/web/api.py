@@ -10,6 +10,7 @@ from etcdscope.sinks.outbox import Outbox
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web import (
     audit,
+    availability,
     bench,
     changes,
     closures,
@@ -58,6 +59,8 @@ class Api:
             recording.route(presenters, histories, now),
             *registry.routes(presenters),
             *changes.routes(presenters),
+            availability.route(presenters, now),
+            availability.fleet_route(availability.local_months(presenters, now)),
             *audit.routes(presenters),
             *silences.routes(silence_backend or silences.LocalSilences(None)),
             closures.route(presenters),

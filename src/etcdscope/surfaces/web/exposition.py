@@ -23,15 +23,19 @@ from etcdscope.model.text.printable import replace_unprintable
 from etcdscope.model.vitals import VitalState
 
 Rows = Iterable[tuple[tuple[str, ...], float]]
+# By the cluster's name: the seconds by service and state, and the target.
+Availabilities = Mapping[str, tuple[Mapping[tuple[str, str], float], float | None]]
 
 
-def exposition(states: Mapping[str, State], accept: str = "") -> tuple[bytes, str]:
+def exposition(
+    states: Mapping[str, State], accept: str = "", availability: Availabilities | None = None
+) -> tuple[bytes, str]:
     """Return the metrics and their content type: OpenMetrics if ``accept`` asks for it.
 
     ``states``: by the cluster's name.
     """
     encode, content_type = choose_encoder(accept)
-    return encode(_Agent(states, "openmetrics" in content_type)), content_type
+    return encode(_Agent(states, "openmetrics" in content_type, availability or {})), content_type
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +44,7 @@ class _Agent(Collector):
 
     states: Mapping[str, State]
     openmetrics: bool
+    availability: Availabilities
 
     def collect(self) -> Iterator[Metric]:
         yield InfoMetricFamily(
@@ -48,6 +53,7 @@ class _Agent(Collector):
         yield from _verdicts(self.states)
         yield from _members({name: s.verdict for name, s in self.states.items() if s.verdict})
         yield from _backups(self.states)
+        yield from _availability(self.availability)
         yield _gauge(
             "etcdscope_incident_open",
             "1 for each open incident.",
@@ -165,6 +171,28 @@ def _backups(states: Mapping[str, State]) -> Iterator[Metric]:
             for name, one in backups.items()
             if one.state in ("found", "none")
         ),
+    )
+
+
+def _availability(clusters: Availabilities) -> Iterator[Metric]:
+    seconds = CounterMetricFamily(
+        "etcdscope_service_seconds_total",
+        "Time in which etcd or Kubernetes was available, unavailable or not observed.",
+        labels=("cluster", "service", "state"),
+    )
+    yield _with_series(
+        seconds,
+        (
+            ((name, *labels), value)
+            for name, (counters, _) in clusters.items()
+            for labels, value in counters.items()
+        ),
+    )
+    yield _gauge(
+        "etcdscope_availability_target_ratio",
+        "The configured share of each month in which changes must be saved.",
+        ("cluster",),
+        (((name,), target) for name, (_, target) in clusters.items() if target),
     )
 
 

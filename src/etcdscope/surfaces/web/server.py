@@ -301,9 +301,13 @@ def _healthz(presenters: Presenters, now: Callable[[], float]) -> Handler:
 def _metrics(presenters: Presenters, control: AgentControl) -> Handler:
     async def metrics(request: web.Request) -> web.Response:
         states = {key: presenter.watched.state() for key, presenter in presenters.items()}
+        availability = {
+            key: (one.watched.service_seconds(), one.watched.availability_target())
+            for key, one in presenters.items()
+        }
         # Hundreds of clusters take longer than polls can wait.
         body, content_type = await in_thread(
-            lambda: exposition(states, request.headers.get("Accept", ""))
+            lambda: exposition(states, request.headers.get("Accept", ""), availability)
         )
         body = control.metrics().encode() + body
         return web.Response(body=body, headers={"Content-Type": content_type})

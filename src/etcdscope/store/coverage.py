@@ -1,0 +1,60 @@
+"""Reads from the hourly summaries in which hours a cluster was sampled without a gap."""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Final
+
+import apsw
+import numpy as np
+from numpy.typing import NDArray
+
+from etcdscope.store import summaries
+from etcdscope.store.charts import fresh_rows
+from etcdscope.store.chunks import LENGTH, Floats
+from etcdscope.store.database import rows
+from etcdscope.store.hours import HOURS_A_DAY, sampling_of
+from etcdscope.store.sampler import SLOT
+
+Flags = NDArray[np.bool_]
+# The usual number of samples in an hour is taken from so many further hours on each side.
+_CONTEXT_HOURS: Final = 3 * HOURS_A_DAY
+
+
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    """For each hour, whether any series has a sample, has all, and has all without a zero."""
+
+    sampled: Flags
+    complete: Flags
+    never_zero: Flags
+
+
+def read(
+    connection: apsw.Connection, cluster: int, signals: Collection[str], hours: range
+) -> dict[str, Coverage]:
+    """Return the coverage of each signal. Hours count from 1970."""
+    wider = range(hours.start - _CONTEXT_HOURS, hours.stop + _CONTEXT_HOURS)
+    own = slice(_CONTEXT_HOURS, -_CONTEXT_HOURS)
+    fresh = fresh_rows(connection, cluster, hours.start * LENGTH, hours.stop * LENGTH)
+    due = summaries.due_hours(connection, cluster, hours, fresh)
+    found = {}
+    for signal in signals:
+        sampled, complete, never_zero = np.zeros((3, len(hours)), np.bool_)
+        query = "SELECT id FROM series WHERE cluster = ? AND signal = ? AND bounds = ''"
+        for (series,) in rows(connection, query, (cluster, signal)):
+            summary = summaries.load(connection, series, "", wider, due, fresh)
+            counts, seconds, lowest = sampling_of(summary)
+            has_all = _has_all_samples(counts, seconds)[own]
+            sampled |= counts[own] > 0
+            complete |= has_all
+            never_zero |= has_all & (lowest[own] > 0)
+        found[signal] = Coverage(sampled, complete, never_zero)
+    return found
+
+
+def _has_all_samples(counts: Floats, seconds: Floats) -> Flags:
+    """A Prometheus fills only some slots, and one of its scrapes may slip into the next hour."""
+    spans_the_hour = seconds >= (LENGTH - 2) * SLOT
+    whole_hours = counts[spans_the_hour]
+    usual = float(np.median(whole_hours)) if len(whole_hours) >= HOURS_A_DAY else LENGTH
+    return spans_the_hour & (counts >= (LENGTH if usual == LENGTH else usual - 1))

@@ -1,0 +1,110 @@
+"""Reads how etcd and Kubernetes served in a period. `report` and the web UI show these figures."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from math import inf
+
+from etcdscope.diagnose.disruption_cause import DisruptionCause
+from etcdscope.model.cluster_setup import ClusterSetup
+from etcdscope.model.disruption import (
+    KUBERNETES_API,
+    Disruption,
+    Harm,
+    Interval,
+    Requests,
+    ServiceRecord,
+    Witness,
+)
+from etcdscope.model.finding import CLUSTER
+from etcdscope.model.records import replace
+from etcdscope.store.archive import Archive
+from etcdscope.surfaces.report.availability import (
+    Availability,
+    ServiceState,
+    availability_in,
+    in_a_row,
+)
+from etcdscope.surfaces.report.older_availability import older_availability
+
+
+@dataclass(frozen=True)
+class ServiceHistory:
+    """``kubernetes``: None where it is unknown. ``recorded_from``: the start of the service record.
+
+    ``disruptions``: those of etcd and Kubernetes as a whole, and of the controllers.
+    ``setups``: all that are kept, also those outside the span.
+    """
+
+    span: Interval
+    etcd: Availability
+    kubernetes: Availability | None
+    recorded_from: float
+    disruptions: tuple[Disruption, ...]
+    causes: tuple[DisruptionCause, ...]
+    setups: tuple[ClusterSetup, ...]
+
+    @property
+    def services(self) -> dict[str, Availability]:
+        """Return the availability by name. Kubernetes comes first, since users see that."""
+        known = {"Kubernetes": self.kubernetes} if self.kubernetes else {}
+        return known | {"etcd": self.etcd}
+
+    @property
+    def main_service(self) -> str:
+        """Return the service that a target is about: Kubernetes, unless it was added meanwhile."""
+        covers = (
+            self.kubernetes and 2 * self.kubernetes.observed_seconds > self.etcd.observed_seconds
+        )
+        return "Kubernetes" if covers else "etcd"
+
+
+async def read_service(
+    archive: Archive, keys: Sequence[str], span: Interval, *, under_kubernetes: bool
+) -> ServiceHistory:
+    """``keys``: the names of one cluster in the history. Errors: StoreError."""
+    begin, end = span
+    record = ServiceRecord.joined([await archive.record_of_all(key, *span) for key in keys])
+    causes = [one for key in keys for one in await archive.causes(key, *span)]
+    setups = sorted([one for key in keys for one in await archive.setups(key)], key=_time)
+    recorded_from = min(max(record.began, begin), end)
+    etcd = availability_in(record, CLUSTER, (recorded_from, end))
+    disruptions = record.disruptions
+    if begin < recorded_from:
+        older, older_causes = await older_availability(archive, keys, (begin, recorded_from), end)
+        etcd = replace(in_a_row(older.periods + etcd.periods), slow=etcd.slow)
+        disruptions = (*_outages_in(older), *disruptions)
+        causes += older_causes
+    kubernetes = None
+    if recorded_from < end and (under_kubernetes or _knows_kubernetes(record, setups, end)):
+        watched = ServiceRecord(_watched_spans(record, setups), record.disruptions)
+        kubernetes = availability_in(watched, KUBERNETES_API, span)
+    return ServiceHistory(
+        span, etcd, kubernetes, recorded_from, disruptions, tuple(causes), tuple(setups)
+    )
+
+
+def _time(setup: ClusterSetup) -> float:
+    return setup.at
+
+
+def _outages_in(older: Availability) -> Iterator[Disruption]:
+    for one in older.periods:
+        if one.state is ServiceState.UNAVAILABLE:
+            stop = CLUSTER, Requests.ALL, Harm.FAILING, Witness.STATUS
+            yield Disruption(*stop, one.begin, one.end, ongoing=False)
+
+
+def _knows_kubernetes(record: ServiceRecord, setups: Sequence[ClusterSetup], end: float) -> bool:
+    was_watched = any(one.under_kubernetes and one.at < end for one in setups)
+    return was_watched or any(one.affected == KUBERNETES_API for one in record.disruptions)
+
+
+def _watched_spans(record: ServiceRecord, setups: Sequence[ClusterSetup]) -> tuple[Interval, ...]:
+    """Return the record's spans without the time in which the agent watched only etcd."""
+    if not any(one.under_kubernetes for one in setups):
+        return record.spans
+    edges = pairwise([-inf, *map(_time, setups[1:]), inf])
+    watched = [span for one, span in zip(setups, edges, strict=True) if one.under_kubernetes]
+    cut = ((max(a, c), min(b, d)) for a, b in record.spans for c, d in watched)
+    return tuple((begin, end) for begin, end in cut if begin < end)
