@@ -30,7 +30,7 @@ export function ExportButton({ cluster, incident }) {
  * A plain link could not send the token.
  * @param {{ label: string, hint: string, name: string, load: () => Promise<Blob> }} props
  */
-function SaveButton({ label, hint, name, load }) {
+export function SaveButton({ label, hint, name, load }) {
   const [busy, setBusy] = useState(false);
   const [problem, setProblem] = useState("");
 

@@ -78,6 +78,8 @@ function everything(route, causes) {
       found.push({ kind: "member", name: member.name, say: `${member.role}, ${cluster.name ?? key}`, mark: member.mark, to: link(["c", key, "member", member.id]) });
     }
   }
+  const months = current ? link(["c", current, "availability"]) : link(["fleet"], { sort: "availability" });
+  found.push({ kind: "view", name: "Availability", say: "uptime by month, outages, upgrades, target (SLO)", to: months });
   if (current) found.push({ kind: "view", name: "Load", say: `who writes to ${current}, and what changed`, to: link(["c", current, "load"]) });
   if (current) found.push({ kind: "view", name: "Registry", say: `key space of ${current}`, to: link(["c", current, "registry"]) });
   found.push({ kind: "view", name: "Fleet", say: "all clusters", to: "#/fleet" });

@@ -8,6 +8,7 @@ import { Age } from "../parts/age.js";
 import { Bar } from "../parts/bar.js";
 import { RowFacts, versionsOf } from "../parts/cluster_facts.js";
 import { Cause } from "../parts/evidence.js";
+import { FleetMonthTools, RowAvailability, useFleetMonths } from "../parts/fleet_availability.js";
 import { Announced } from "../parts/headline.js";
 import { toneOf } from "../parts/high_values.js";
 import { Pips } from "../parts/pips.js";
@@ -35,6 +36,8 @@ export function View({ query }) {
   const shown = sorted(all.filter((one) => fits(one, text)));
   const byDays = query.sort === "days";
   if (byDays) shown.sort(byTimeLeft);
+  const months = useFleetMonths(query);
+  if (months) shown.sort(months.order);
   const { data: silences } = useSilences(all.some((one) => one.headline_incident));
   const silence = (one) => one.headline_incident && silenceOf(silences, one.key, one.headline_incident.id);
   const groups = grouped(shown, query.group);
@@ -50,19 +53,21 @@ export function View({ query }) {
         <select value=${query.group ?? ""} onChange=${(event) => ask({ group: event.target.value }, true)}>
           <option value="">nothing</option>${labels.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}
         </select></label>`}
-      ${(byDays || all.some((one) => one.quota_full)) && html`<label class="group">Sort by
-        <select value=${byDays ? "days" : ""} onChange=${(event) => ask({ sort: event.target.value }, true)}>
-          <option value="">state</option><option value="days">days left</option>
-        </select></label>`}
+      <label class="group">Sort by
+        <select value=${byDays || months ? query.sort : ""} onChange=${(event) => ask({ sort: event.target.value }, true)}>
+          <option value="">state</option>${(byDays || all.some((one) => one.quota_full)) && html`<option value="days">days left</option>`}
+          <option value="availability">availability</option><option value="allowance">allowance left</option>
+        </select></label>
+      ${months && html`<${FleetMonthTools} months=${months} />`}
       <span class="faint tnum" role="status">${shown.length === all.length ? plural(all.length, "cluster") : `${shown.length} of ${all.length}`}</span>
     </div>
-    <div class="row fleet-heads" aria-hidden="true"><span></span><span>cluster</span><span>verdict</span><span>quorum</span><span class="wide">leader</span><span>quota usage</span><span class="wide">read latency</span><span class="last">version, backup</span></div>
+    <div class="row fleet-heads" aria-hidden="true"><span></span><span>cluster</span><span>verdict</span><span>quorum</span><span class="wide">leader</span><span>quota usage</span><span class="wide">read latency</span><span class="last">${months ? "availability" : "version, backup"}</span></div>
     ${!shown.length && html`<${Empty} title="No matching cluster.">Change the filter “${text}”.<//>`}
     ${groups.map(([name, list]) => html`<section key=${name} class="fleet-group" aria-label=${name || "Clusters"}>
       ${name && html`<h2>${name}<span class="faint tnum"> ${list.length}</span></h2>`}
-      <ul class="rows">${(byDays ? list.map((one) => [one]) : byCause(list)).map((same) => same.length > 1
+      <ul class="rows">${(byDays || months ? list.map((one) => [one]) : byCause(list)).map((same) => same.length > 1
         ? html`<${Together} key=${`cause ${same[0].headline_incident.cause}`} clusters=${same} silence=${silence} />`
-        : html`<${Row} key=${same[0].key} cluster=${same[0]} silenced=${Boolean(silence(same[0]))} />`)}</ul>
+        : html`<${Row} key=${same[0].key} cluster=${same[0]} silenced=${Boolean(silence(same[0]))} months=${months?.byKey} />`)}</ul>
     </section>`)}
   </div>`;
 }
@@ -158,7 +163,7 @@ function Summary({ all }) {
   </section>`;
 }
 
-const Row = memo(({ cluster, silenced }) => {
+const Row = memo(({ cluster, silenced, months }) => {
   const latency = cluster.stale ? null : cluster.latency?.slice(-RECENT_SLOTS).findLast(known);
   const leader = cluster.members?.find((member) => member.id === cluster.leader);
   return html`<li class=${`row is-${cluster.level}`} data-cluster=${cluster.key}>
@@ -172,6 +177,6 @@ const Row = memo(({ cluster, silenced }) => {
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
     <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} tone=${toneOf(cluster.members ?? [], "quota")} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum" title=${`The quota is full around ${day(fullAt(cluster))}`}>${elapsed(fullAt(cluster) - cluster.judged_at)} left</span>` : ""}</span>
     <span class="row-latency tnum"><${Spark} values=${cluster.latency} label="Latency of linearizable reads" />${known(latency) ? millis(latency) : "–"}</span>
-    <${RowFacts} cluster=${cluster} />
+    ${months ? html`<${RowAvailability} month=${months.get(cluster.key)} />` : html`<${RowFacts} cluster=${cluster} />`}
   </li>`;
 });

@@ -11,6 +11,7 @@ export const VIEWS = [
   { path: "c/:cluster/incidents", title: "Incidents", tab: "Incidents", past: true, load: () => import("./incidents.js") },
   { path: "c/:cluster/incident/:incident", title: "Incident", load: () => import("./incident.js") },
   { path: "c/:cluster/member/:member", title: "Member", past: true, load: () => import("./member.js") },
+  { path: "c/:cluster/availability", title: "Availability", tab: "Availability", load: () => import("./availability.js") },
   { path: "c/:cluster/load", title: "Load", tab: "Load", past: true, load: () => import("./load.js") },
   { path: "c/:cluster/registry", title: "Registry", tab: "Registry", past: true, load: () => import("./registry.js") },
   { path: "c/:cluster/audit", title: "Security audit", load: () => import("./audit.js") },
