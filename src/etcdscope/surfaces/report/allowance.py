@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from etcdscope.model.calendar_month import CalendarMonth
 from etcdscope.model.text.formatting import length
+from etcdscope.model.timeseries.hourly import HOUR_SECONDS
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.service_history import ServiceHistory
 
@@ -39,7 +40,8 @@ def allowance_of(
         return None
     begin, end = history.span
     month_begin, month_end = CalendarMonth.at(now, zone).span
-    to_come = max(month_end - end, 0.0) if begin == month_begin else 0.0
+    is_month_so_far = begin == month_begin and now - end < HOUR_SECONDS
+    to_come = month_end - end if is_month_so_far else 0.0
     allowed = (1 - target) * (availability.observed_seconds + to_come)
     return Allowance(
         service=history.main_service,
