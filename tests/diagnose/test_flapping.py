@@ -10,6 +10,7 @@ from etcdscope.diagnose.lifecycle.flapping import (
     recent,
 )
 from etcdscope.diagnose.lifecycle.wording import as_flapping
+from etcdscope.model.episode import FaultEpisode, SeenSpan
 from etcdscope.model.finding import Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
@@ -55,6 +56,26 @@ def test_a_warning_that_keeps_coming_back_is_held_open(
     found = Finding(M1, WARNING, "", detector=cause)
 
     assert initial_hold_seconds(found, recent(before, T), T) == hold
+
+
+@pytest.mark.parametrize(
+    ("second_began", "hold"),
+    [
+        pytest.param(300, 400, id="one after the other"),
+        pytest.param(395, 0, id="at the same time"),
+    ],
+)
+def test_incidents_whose_episodes_overlap_count_once(second_began: float, hold: float) -> None:
+    before = [
+        replace(
+            closed(ago, "wal-fsync-slow", subject),
+            episode=FaultEpisode(SeenSpan(T - ago, T - ago + 5)),
+        )
+        for ago, subject in ((400, M1), (second_began, M2))
+    ]
+    found = Finding(M1, WARNING, "", detector="wal-fsync-slow")
+
+    assert initial_hold_seconds(found, before, T) == hold
 
 
 def test_an_incident_that_is_held_open_says_why() -> None:

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from etcdscope.diagnose.policy import recurrence
-from etcdscope.diagnose.policy.recurrence import Occurrence, Recurrence
+from etcdscope.diagnose import recurrence
+from etcdscope.diagnose.recurrence import Occurrence, Recurrence
 from etcdscope.model.incident import Incident
 from etcdscope.sinks.queue import Queue
 

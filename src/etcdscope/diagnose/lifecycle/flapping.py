@@ -5,6 +5,7 @@ open after an episode, in case another follows.
 """
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Final
 
 from etcdscope.detect.families.members.restarts import member_restarting
@@ -12,24 +13,20 @@ from etcdscope.diagnose.causes import (
     CRASHED,
     DISTURBING,
     EPISODIC,
-    NETWORK,
-    ONE_INCIDENT_PER_CLUSTER,
-    STORAGE,
     SYMPTOMS,
     UNREACHABLE,
-    subjects_overlap,
 )
+from etcdscope.diagnose.recurrence import RECURRENCES, Recurrence, is_same_fault
 from etcdscope.diagnose.tracks import Key, Track
-from etcdscope.model.episode import EPISODE_GAP_SECONDS
+from etcdscope.model.episode import EPISODE_GAP_SECONDS, SeenSpan
 from etcdscope.model.finding import Finding, Severity
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, warnings_and_critical
 
 # If a fault recurs within this time, its incident gets this hold time. Without a hold time, a slow
 # database disk opened ten incidents in 150 s.
 FLAP_SECONDS: Final = 20.0
-# A warning that occurs this many times in a row within this period is expected to recur, as when a
-# cron job causes it.
-RECURRENCES: Final = 3
+# A warning that keeps returning within this period is expected to recur, as when a cron job
+# causes it.
 RECURRENCE_SECONDS: Final = 900.0
 MAX_HOLD_SECONDS: Final = 600.0
 # An episodic fault that ends within this time is expected to return.
@@ -39,7 +36,6 @@ SOON_SECONDS: Final = 120.0
 # Faults that end by themselves or by a restart, and so can recur.
 RECURRING: Final = DISTURBING | SYMPTOMS | UNREACHABLE
 INTERMITTENT: Final = RECURRING - CRASHED
-_EXITS: Final = CRASHED | {member_restarting.id}
 
 
 def recent(closed: Sequence[Incident], now: float) -> tuple[Incident, ...]:
@@ -55,12 +51,11 @@ def initial_hold_seconds(finding: Finding, closed: Sequence[Incident], now: floa
     ``closed``: recent incidents, oldest first.
     """
     if finding.detector in INTERMITTENT and finding.severity is Severity.WARNING:
-        pages = [incident for incident in closed if incident.severity > Severity.INFO][
-            1 - RECURRENCES :
-        ]
-        same = [i for i in pages if i.severity is Severity.WARNING and is_recurrence(finding, i)]
-        if len(same) == RECURRENCES - 1:
-            return min(max(now - same[0].opened_at, 2 * FLAP_SECONDS), MAX_HOLD_SECONDS)
+        pages = reversed(warnings_and_critical(closed))
+        in_a_row = [*takewhile(lambda one: _is_same_warning(finding, one), pages)]
+        if Recurrence.of((*map(_episode_span, in_a_row), SeenSpan(now, now))).keeps_returning:
+            began = in_a_row[RECURRENCES - 2].opened_at
+            return min(max(now - began, 2 * FLAP_SECONDS), MAX_HOLD_SECONDS)
     earlier = [incident for incident in closed if is_recurrence(finding, incident)]
     if not earlier:
         return 0.0
@@ -69,6 +64,15 @@ def initial_hold_seconds(finding: Finding, closed: Sequence[Incident], now: floa
     if pages_again and finding.detector in RECURRING and pause <= SOON_SECONDS:
         return 2 * (pause + FLAP_SECONDS)  # the incident closed up to 20 s after the fault ended
     return FLAP_SECONDS if pause <= FLAP_SECONDS else 0.0
+
+
+def _is_same_warning(finding: Finding, incident: Incident) -> bool:
+    return incident.severity is Severity.WARNING and is_recurrence(finding, incident)
+
+
+def _episode_span(closed: Incident) -> SeenSpan:
+    """Earlier releases have stored no episode."""
+    return closed.episode.span if closed.episode else SeenSpan(closed.opened_at, closed.opened_at)
 
 
 def may_return(incident: Incident) -> bool:
@@ -95,17 +99,6 @@ def is_next_episode(cause: Track, incident: Incident, last_seen: float) -> bool:
 def is_recurrence(finding: Finding, incident: Incident) -> bool:
     """Return whether a finding is the fault of that incident, perhaps under another cause id."""
     return is_same_fault(finding.key, incident.fault)
-
-
-def is_same_fault(first: Key, second: Key) -> bool:
-    causes, same_subject = {first[0], second[0]}, first[1] == second[1]
-    if causes <= NETWORK:
-        return subjects_overlap(first[1], second[1])
-    if causes <= STORAGE:
-        return True  # shared storage stalls for one member, then for another, then for all
-    if len(causes) > 1 and causes <= _EXITS:
-        return same_subject
-    return len(causes) == 1 and (causes <= ONE_INCIDENT_PER_CLUSTER or same_subject)
 
 
 def moves_between_members(reported_causes: Sequence[Key]) -> bool:

@@ -9,9 +9,9 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER
-from etcdscope.diagnose.lifecycle.flapping import RECURRENCES
 from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.diagnose.load import loudest_writers
+from etcdscope.diagnose.recurrence import RECURRENCES
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.incident import Incident

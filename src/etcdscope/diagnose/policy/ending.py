@@ -5,9 +5,9 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.diagnose.policy.kinds import MEASURED, is_part_of_outage, is_urgent
-from etcdscope.diagnose.policy.recurrence import RECURRENCE_WINDOW_SECONDS, Recurrence
 from etcdscope.diagnose.policy.repair import FORCED, REPAIR_SECONDS
 from etcdscope.diagnose.policy.thread import SUCCESSION_SECONDS, Thread, has_recovered
+from etcdscope.diagnose.recurrence import RECURRENCE_WINDOW_SECONDS, Recurrence
 from etcdscope.model.decision import Action, Decision
 
 MIN_QUIET_SECONDS: Final = 300.0

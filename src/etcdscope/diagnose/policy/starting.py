@@ -4,9 +4,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.diagnose.lifecycle.flapping import RECURRENCES
 from etcdscope.diagnose.policy.kinds import is_urgent
-from etcdscope.diagnose.policy.recurrence import Recurrence
+from etcdscope.diagnose.recurrence import Recurrence
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.episode import Waits
 from etcdscope.model.finding import Severity
@@ -91,8 +90,8 @@ def already_counted(fault: OpenFault) -> Decision | None:
 
 
 def keeps_returning(fault: OpenFault) -> Decision | None:
-    spans = fault.recurrence.spans
-    if len(spans) >= RECURRENCES and any(span.seconds < fault.wait for span in spans[:-1]):
+    earlier = fault.recurrence.spans[:-1]
+    if fault.recurrence.keeps_returning and any(span.seconds < fault.wait for span in earlier):
         return Decision(Action.SEND_COUNT, "it has occurred three times within an hour")
     return None
 

@@ -8,12 +8,11 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER, STOPS_WRITES, SYMPTOMS
-from etcdscope.diagnose.lifecycle.flapping import is_same_fault
 from etcdscope.diagnose.lifecycle.notifying import deleted_prefix
 from etcdscope.diagnose.load import FILLS_QUOTA, loudest_writers
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
-from etcdscope.diagnose.policy.recurrence import Recurrence
 from etcdscope.diagnose.policy.repair import FORCED
+from etcdscope.diagnose.recurrence import Recurrence, is_same_fault
 from etcdscope.model.disruption import merge
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident, Verdict

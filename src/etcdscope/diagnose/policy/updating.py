@@ -6,12 +6,12 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.diagnose.causes import SYMPTOMS
-from etcdscope.diagnose.lifecycle.flapping import is_same_fault
 from etcdscope.diagnose.lifecycle.notifying import SETTLED_SECONDS
 from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
 from etcdscope.diagnose.policy.kinds import MEASURED, is_urgent, urgent_causes
 from etcdscope.diagnose.policy.repair import seconds_to_wait
 from etcdscope.diagnose.policy.thread import Thread, next_step
+from etcdscope.diagnose.recurrence import is_same_fault
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.incident import Incident
 
