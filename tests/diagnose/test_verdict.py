@@ -66,7 +66,7 @@ def test_nothing_is_healthy_without_a_leader_that_all_follow(follows: str, says:
     seen = window({member: VITAL | {RAFT_LEAD: lead.strip("-")} for member, lead in leads})
 
     assert verdict(seen, ()).sentence.startswith(says)
-    assert voters_agree(seen) is says.startswith("Healthy")
+    assert voters_agree(seen) is verdict(seen, ()).proves_health is says.startswith("Healthy")
 
 
 def test_leader_is_known_by_status_where_debug_vars_cannot_be_read() -> None:
@@ -177,3 +177,22 @@ def test_a_frozen_member_does_not_count_until_it_answers() -> None:
 
     assert verdict(silent, (frozen,)).margin == 0
     assert verdict(window(LED), (frozen,)).margin == 1
+
+
+@pytest.mark.parametrize(
+    ("away", "says"),
+    [
+        pytest.param("m2 m3", "No member completes requests. Disk of m1 hangs.", id="said once"),
+        pytest.param("", "Disk of m1 hangs.", id="requests complete again"),
+    ],
+)
+def test_an_incident_of_an_earlier_release_says_in_its_text_what_clients_get(
+    away: str, says: str
+) -> None:
+    seen = window(away={member: refused() for member in away.split()})
+    summary = "No member completes requests. Disk of m1 hangs"
+    stored = Incident("i", "c1", "disk-hung", CLUSTER, Severity.CRITICAL, summary, 0.9, 0.0, 0.0)
+
+    restored = OpenIncident.restored(stored, seen.now)
+
+    assert verdict(seen, [restored.shown]).sentence.startswith(says)

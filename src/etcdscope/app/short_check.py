@@ -19,6 +19,7 @@ from etcdscope.detect.status.cluster import no_member_serves, voters_agree
 from etcdscope.detect.status.members import PLANNED, status
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS
+from etcdscope.diagnose.sentence import HEALTHY
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity, Subject
@@ -186,8 +187,10 @@ def with_caveat(verdict: Verdict, window: Window, seconds: float) -> Verdict:
     if seconds >= LOOK_SECONDS:
         return replace(verdict, sentence=verdict.sentence + _IDLE * _wrote_nothing(window))
     when = f"in {seconds:g} s" if seconds else "in a single poll"
-    if (rest := verdict.sentence.removeprefix("Healthy: ")) != verdict.sentence:
-        return replace(verdict, sentence=f"No fault found {when}; {_NOT_EXAMINED}. {rest}")
+    if verdict.proves_health:
+        state = verdict.sentence.removeprefix(HEALTHY)
+        sentence = f"No fault found {when}; {_NOT_EXAMINED}. {state}"
+        return replace(verdict, sentence=sentence, proves_health=False)
     return replace(verdict, sentence=f"{verdict.sentence} {when.capitalize()}, {_NOT_EXAMINED}.")
 
 

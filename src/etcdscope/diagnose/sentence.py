@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from math import inf
+from typing import NamedTuple
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.apiservers import (
@@ -33,6 +34,7 @@ from etcdscope.detect.status.wording import (
     MOST_REQUESTS_FAIL,
     NO_MEMBER_SERVES,
     NO_MEMBER_SERVES_WELL,
+    OF_ALL_CLIENTS,
     describe,
 )
 from etcdscope.diagnose.causes import (
@@ -41,6 +43,7 @@ from etcdscope.diagnose.causes import (
     NEEDS_MEMBERS_BACK,
     UNREACHABLE,
 )
+from etcdscope.diagnose.lifecycle.wording import RECOVERING
 from etcdscope.diagnose.service_level import service_level
 from etcdscope.diagnose.urgency import UrgencyRank, by_urgency, urgency
 from etcdscope.model.cluster import Member, tolerance
@@ -64,7 +67,12 @@ _EXPLAIN_ABSENCE = (
 _NO_LEADER = NEEDS_MEMBERS_BACK | {"leader-missing"}
 # One poll that has timed out is not worth a sentence.
 _SILENT_SECONDS = 2.0
-_OF_ALL = (NO_MEMBER_SERVES, MOST_REQUESTS_FAIL, NO_MEMBER_SERVES_WELL)
+HEALTHY = "Healthy: "
+
+
+class Sentence(NamedTuple):
+    text: str
+    proves_health: bool = False
 
 
 def of_outage(window: Window, incidents: Sequence[Incident]) -> str:
@@ -72,30 +80,36 @@ def of_outage(window: Window, incidents: Sequence[Incident]) -> str:
     planned = (incident.summary for incident in incidents if incident.cause == "member-stopped")
     # An earlier deletion or restore must not read as the cause of the outage.
     present = [one for one in incidents if urgency(one) is not UrgencyRank.PAST_EVENT]
-    cause = most_serious(_as_of_now(window, present)) or next(planned, "")
-    if cause.startswith(NO_MEMBER_SERVES):
-        return f"{cause}.{_others_failing(window, incidents)}"
-    if cause:
-        cause = cause.removeprefix(f"{MOST_REQUESTS_FAIL}. ").replace("Recovering: ", "", 1)
-        return f"{NO_MEMBER_SERVES}. {cause}.{_others_failing(window, incidents)}"
-    return f"{NO_MEMBER_SERVES}; the cause is not known yet.{_others_failing(window, incidents)}"
+    serious = needing_attention(_as_of_now(window, present))
+    cause, others = most_serious(serious) or next(planned, ""), _others_failing(window, incidents)
+    clients_get = headline_incident(serious).clients_get if serious else ""
+    if clients_get == NO_MEMBER_SERVES:
+        return f"{cause}.{others}"
+    if not cause:
+        return f"{NO_MEMBER_SERVES}; the cause is not known yet.{others}"
+    if clients_get == MOST_REQUESTS_FAIL:
+        cause = cause.removeprefix(f"{clients_get}. ")
+    return f"{NO_MEMBER_SERVES}. {cause.replace(RECOVERING, '', 1)}.{others}"
 
 
 def _as_of_now(window: Window, incidents: Sequence[Incident]) -> list[Incident]:
     """Reword the incidents, which notice later than the rows that something works again."""
-    return [replace(one, summary=_present_summary(window, one)) for one in incidents]
+    return [_reworded(window, one) for one in incidents]
 
 
-def _present_summary(window: Window, incident: Incident) -> str:
-    missing = incident.cause in ABSENT and not incident.recovering
+def _reworded(window: Window, incident: Incident) -> Incident:
+    missing, clients_get = incident.cause in ABSENT and not incident.recovering, ""
     if missing and status(window, incident.subject.name).responds:
-        return f"Recovering: {window.label(incident.subject.name)} responds again"
-    if not incident.summary.startswith(NO_MEMBER_SERVES) or outage_since(window) < inf:
-        return incident.summary
-    rest = incident.summary.removeprefix(NO_MEMBER_SERVES)
-    if no_member_serves_well(window):
-        return NO_MEMBER_SERVES_WELL + rest
-    return rest[2:] if rest.startswith(". ") else "Recovering: requests complete again"
+        summary = f"{RECOVERING}{window.label(incident.subject.name)} responds again"
+    elif incident.clients_get != NO_MEMBER_SERVES or outage_since(window) < inf:
+        return incident
+    elif no_member_serves_well(window):
+        clients_get = NO_MEMBER_SERVES_WELL
+        summary = clients_get + incident.summary.removeprefix(incident.clients_get)
+    else:
+        _, _, cause = incident.summary.partition(f"{incident.clients_get}. ")
+        summary = cause or f"{RECOVERING}requests complete again"
+    return replace(incident, summary=summary, clients_get=clients_get)
 
 
 def _others_failing(window: Window, incidents: Sequence[Incident]) -> str:
@@ -107,7 +121,7 @@ def _others_failing(window: Window, incidents: Sequence[Incident]) -> str:
     if not no_member_serves_well(window):
         return _sentences(window, unnamed) + silent
     own = (m for m in unnamed if status(window, m).condition not in FOLLOWING)
-    is_said = outage_since(window) < inf or (headline and headline.summary.startswith(_OF_ALL))
+    is_said = outage_since(window) < inf or (headline and headline.clients_get in OF_ALL_CLIENTS)
     return _sentences(window, own) + silent + ("" if is_said else f" {NO_MEMBER_SERVES_WELL}.")
 
 
@@ -152,17 +166,17 @@ def of_members(
     leader_id: str | None,
     margin: int | None,
     signs: Sequence[VitalSign],
-) -> str:
+) -> Sentence:
     """Return the sentence for a cluster in which some member responds and may serve."""
     if worst := most_serious(_as_of_now(window, incidents)):
-        return f"{worst}.{_others_failing(window, incidents)}"
+        return Sentence(f"{worst}.{_others_failing(window, incidents)}")
     missing = _missing_members(window)
     responding = len([m for m in window.members if m.started]) - len(missing)
     members = f"{responding} of {len(window.members)} members up"
     if all(is_out_of_reach(window, m.id) for m in missing):
         return _of_all_up(window, members, leader_id, margin, signs, incidents)
     failing = (m for m in failing_voters(window) if status(window, m).responds)
-    return (
+    return Sentence(
         f"{members}{_leader_clause(window, missing, leader_id, margin)}."
         f" {_explain_missing(window, incidents, missing)}." + _sentences(window, failing)
     )
@@ -171,8 +185,10 @@ def of_members(
 def of_unknown(window: Window, incidents: Sequence[Incident]) -> str:
     if up := sum(one.responds for one in statuses(window).values()):
         return f"Connecting: {up} of {len(window.members)} members answered so far."
-    reason = _explain_no_response(window, incidents)
-    unnamed = (m for m in failing_voters(window) if window.label(m) not in reason.split())
+    stop = next((one for one in incidents if one.cause == "member-stopped"), None)
+    reason = f"{stop.summary}." if stop else _explain_no_response(window)
+    named = stop.subject.name if stop and not stop.recovering else ""
+    unnamed = (m for m in failing_voters(window) if m != named)
     return f"Cluster state unknown: {reason}{_sentences(window, unnamed)}"
 
 
@@ -183,19 +199,19 @@ def _of_all_up(
     margin: int | None,
     signs: Sequence[VitalSign],
     incidents: Sequence[Incident],
-) -> str:
+) -> Sentence:
     """Return "Healthy" only if all voters follow one leader and all vital signs are good."""
     not_following = voters_not_following(window)
     if leader_id == "" or leader_id in not_following:
         others = _others_failing(window, incidents)
-        return f"No leader at present: {members}, election in progress.{others}"
+        return Sentence(f"No leader at present: {members}, election in progress.{others}")
     state = f"{members}, leader {window.label(leader_id)}." if leader_id else f"{members}."
     failing = failing_voters(window)
     if not_following and not failing:
         follow = "follows" if len(not_following) == 1 else "follow"
-        return f"{state} {window.labels(not_following)} {follow} another leader or none."
+        return Sentence(f"{state} {window.labels(not_following)} {follow} another leader or none.")
     if (missing := missing_evidence(window)) and not failing:
-        return f"Cluster state unknown: {members}, but {missing}."
+        return Sentence(f"Cluster state unknown: {members}, but {missing}.")
     state += f" {_describe_tolerance(window, margin)}"
     bad = [
         sign.reason
@@ -206,13 +222,16 @@ def _of_all_up(
     service = [NO_MEMBER_SERVES_WELL.lower()] if of_all else describe(window, failing)
     if problems := [*service, *bad]:
         accepted = service_level(window, incidents, signs) is Level.OK
-        return f"{'Accepted' if accepted else 'Not healthy'}: {'; '.join(problems)}. {state}"
+        return Sentence(
+            f"{'Accepted' if accepted else 'Not healthy'}: {'; '.join(problems)}. {state}"
+        )
     state += "".join(f" {s.reason}." for s in signs if (s.name, s.state) == ("apiservers", "good"))
     if unknown := [sign for sign in signs if sign.state == "unknown"]:
         fixes = "; ".join(dict.fromkeys(sign.fix for sign in unknown if sign.fix))
         advice = f" To change that, {fixes}." if fixes else ""
-        return f"No fault found, but {describe_unknown(unknown)}.{advice} {state}"
-    return f"Healthy: {state}" if margin == tolerance(len(window.voters)) else state
+        return Sentence(f"No fault found, but {describe_unknown(unknown)}.{advice} {state}")
+    is_whole = margin == tolerance(len(window.voters))
+    return Sentence(HEALTHY + state, proves_health=True) if is_whole else Sentence(state)
 
 
 def _leader_clause(
@@ -274,10 +293,7 @@ def _describe_tolerance(window: Window, margin: int | None) -> str:
     return f"Tolerates {margin or 'no'} more failure{'' if margin == 1 else 's'}."
 
 
-def _explain_no_response(window: Window, incidents: Sequence[Incident]) -> str:
-    stopped = (
-        f"{incident.summary}." for incident in incidents if incident.cause == "member-stopped"
-    )
+def _explain_no_response(window: Window) -> str:
     source = SourceName.STATUS
     if window.interval:
         source = SourceName.PROMETHEUS if scrapes_overdue(window) else SourceName.METRICS
@@ -296,7 +312,7 @@ def _explain_no_response(window: Window, incidents: Sequence[Incident]) -> str:
     unknown = (
         "Prometheus has no recent scrape." if window.interval else "no member has answered yet."
     )
-    return (*stopped, *failed, *unlisted, unknown)[0]
+    return (*failed, *unlisted, unknown)[0]
 
 
 def of_apiservers(window: Window, incidents: Sequence[Incident]) -> str:

@@ -93,13 +93,16 @@ def verdict(
     of_apiservers = sentence.of_apiservers(window, incidents)
     starting = level is Level.OK and bool(unpolled_members(window))
     margin = _margin(window) if responding and not starting else None
+    proves_health = False
     if _is_outage(window, level):
         level, margin = Level.CRITICAL, min(voting(window).margin, -1)
         words = sentence.of_outage(window, incidents)
     elif starting or not (responding or of_apiservers or level is Level.CRITICAL):
         level, words = Level.UNKNOWN, of_apiservers or sentence.of_unknown(window, incidents)
     else:
-        words = of_apiservers or sentence.of_members(window, incidents, leader_id, margin, signs)
+        words = of_apiservers
+        if not words:
+            words, proves_health = sentence.of_members(window, incidents, leader_id, margin, signs)
         if level is Level.OK and (missing or (margin or 0) < 0):
             # The next polls show whether this is an election, or the quorum is lost.
             level, margin = Level.UNKNOWN, None if missing else margin
@@ -123,6 +126,7 @@ def verdict(
         data_agreed_at=agreed_at,
         data_agreed_revision=agreed_revision,
         backup=backup_status(window),
+        proves_health=proves_health,
     )
 
 

@@ -243,7 +243,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         **_each(texts.incident_id, "id merged_into"),
         **_each(identifier, "cluster failed_together"),
         **_each(word, "cause effects ended_by"),
-        **_each(prose, "summary cause_summary impact risk next_test note accepted"),
+        **_each(prose, "summary cause_summary clients_get impact risk next_test note accepted"),
         **_each(_EMPTIED, "ruled_out runbook alternatives"),
     },
 }

@@ -134,6 +134,7 @@ class Finding(Struct, frozen=True):
     ``names_others``: the summary already lists the other members that have the same fault.
     ``variant``: selects one of the detector's ``runbook_variants``.
     ``shortage``: why the member lacks a resource, if that is known.
+    ``clients_get``: the clause on the clients' requests with which the summary begins, if any.
     """
 
     subject: Subject
@@ -152,6 +153,7 @@ class Finding(Struct, frozen=True):
     names_others: bool = False
     variant: str = ""
     shortage: ResourceShortage | None = None
+    clients_get: str = ""
 
     @property
     def text(self) -> str:

@@ -106,6 +106,7 @@ class Incident(Struct, frozen=True):
     ``episode``: the latest period in which the fault itself was a warning or critical.
     ``closure``: set if a person has closed the incident as intended.
     ``title_parts``: None in the data of earlier releases.
+    ``clients_get``: the clause on the clients' requests with which the summary begins, if any.
     """
 
     id: str
@@ -145,6 +146,7 @@ class Incident(Struct, frozen=True):
     title_parts: Title | None = None
     disruptions: tuple[Disruption, ...] = ()
     risk: str = ""
+    clients_get: str = ""
 
     @property
     def worded(self) -> Title:
@@ -235,6 +237,7 @@ class Verdict(Struct, frozen=True):
     without quorum, None if unknown.
     ``data_agreed_at``: when all voters last had the same hash, up to ``data_agreed_revision``.
     ``backup``: None in the verdicts of earlier releases.
+    ``proves_health``: the sentence calls the cluster healthy. False in those verdicts too.
     """
 
     level: Level
@@ -251,6 +254,7 @@ class Verdict(Struct, frozen=True):
     data_agreed_at: float | None = None
     data_agreed_revision: int = 0
     backup: BackupStatus | None = None
+    proves_health: bool = False
 
     def exit_code(self, *, strict: bool = False) -> int:
         """Return the exit code of ``check``. ``strict``: 0 needs all vital signs to be known."""

@@ -10,6 +10,7 @@ from etcdscope.model.timeseries.window import Window
 NO_MEMBER_SERVES: Final = "No member completes requests"
 MOST_REQUESTS_FAIL: Final = "Most requests fail"
 NO_MEMBER_SERVES_WELL: Final = "Requests through every member stall or fail"
+OF_ALL_CLIENTS: Final = (NO_MEMBER_SERVES, MOST_REQUESTS_FAIL, NO_MEMBER_SERVES_WELL)
 
 # For one member, and for several.
 _PREDICATES: Final = {

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from etcdscope.diagnose.causes import OUTAGE, STOPS_WRITES
 from etcdscope.diagnose.tracks import Track
-from etcdscope.model.finding import Severity
+from etcdscope.model.finding import Finding, Severity
 
 # After an outage nodes boot, and API servers start and list everything, all at once.
 SURGE_SECONDS: Final = 90.0
@@ -29,12 +29,11 @@ def shows_outage(track: Track, now: float) -> bool:
     )
 
 
-def present_outage(tracks: Iterable[Track], now: float) -> str:
-    """Return the summary of the worst finding that clients are not served now, if there is one."""
+def present_outage(tracks: Iterable[Track], now: float) -> Finding | None:
+    """Return the worst finding that clients are not served now, if there is one."""
     present = (t.finding for t in tracks if t.observed == now and not t.finding.aftermath)
     states = (f for f in present if f.detector in OUTAGE | STOPS_WRITES)
-    worst = max(states, key=lambda finding: (finding.severity, finding.key), default=None)
-    return worst.summary if worst else ""
+    return max(states, key=lambda finding: (finding.severity, finding.key), default=None)
 
 
 def updated_outage(before: Outage | None, tracks: Iterable[Track], now: float) -> Outage | None:

@@ -12,7 +12,7 @@ from etcdscope.diagnose.lifecycle.phases import TRANSITIONS, Phase, Trigger
 from etcdscope.diagnose.load import loudest_writers
 from etcdscope.diagnose.tracks import Key, Track
 from etcdscope.model.decision import Decision
-from etcdscope.model.finding import Limits
+from etcdscope.model.finding import Finding, Limits
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 
@@ -27,7 +27,9 @@ class OpenIncident(Struct, frozen=True):
     keys: frozenset[Key]
     phase: Phase = Phase.ACTIVE
     remaining_effect: str = ""  # what has not recovered yet, for people to read
-    remaining_outage: str = ""  # the present finding, if any, that says that clients are not served
+    remaining_outage: Finding | None = (
+        None  # the present finding that says that clients are not served
+    )
     hold_until: float = 0.0  # the incident does not close before this time
     cause_seen_at: float = 0.0  # when its cause was last found, or when it was restored
     severe_at: float = 0.0  # when a finding was last as severe as the incident
@@ -46,6 +48,8 @@ class OpenIncident(Struct, frozen=True):
         keys = frozenset((cause, incident.subject) for cause in causes)
         if incident.recovering and incident.cause_summary:
             incident = replace(incident, summary=incident.cause_summary, recovering=False)
+        if not incident.clients_get:
+            incident = replace(incident, clients_get=wording.stored_clients_get(incident.summary))
         if incident.episode:
             incident = replace(incident, episode=replace(incident.episode, ongoing=False))
         until = now + RESTORED_HOLD_SECONDS

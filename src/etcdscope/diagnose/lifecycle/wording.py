@@ -1,4 +1,4 @@
-"""The sentences that the lifecycle adds to an incident. No logic reads them."""
+"""The sentences that the lifecycle adds to an incident."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -7,13 +7,13 @@ from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.detect.families.workload.clients import errors_rising
-from etcdscope.detect.status.wording import NO_MEMBER_SERVES
+from etcdscope.detect.status.wording import NO_MEMBER_SERVES, OF_ALL_CLIENTS
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
 from etcdscope.diagnose.titles.effects import Effect
 from etcdscope.diagnose.titles.wording import effect_clause, in_retrospect
 from etcdscope.diagnose.tracks import Group, Track, is_due
-from etcdscope.model.finding import Severity
+from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import follows_an_outage, lasted, with_final_impact
 from etcdscope.model.records import replace
@@ -33,13 +33,14 @@ def as_recovering(
 ) -> Incident:
     incident, summary = _after_cause(incident, effect), f"{RECOVERING}{remaining_effect}"
     impact = f"{impact_text(incident.disruptions)} {RECOVERING_IMPACT}".lstrip()
-    return replace(incident, summary=summary, impact=impact, recovering=True)
+    return replace(incident, summary=summary, clients_get="", impact=impact, recovering=True)
 
 
-def as_continuing(incident: Incident, state: str) -> Incident:
+def as_continuing(incident: Incident, state: Finding) -> Incident:
     """The signs of the cause have ended, but a finding still says that clients are not served."""
     incident = _after_cause(incident, Effect.NOT_NORMAL)
-    return replace(incident, summary=f"{state}. Before: {incident.cause_summary}", recovering=False)
+    summary = f"{state.summary}. Before: {incident.cause_summary}"
+    return replace(incident, summary=summary, clients_get=state.clients_get, recovering=False)
 
 
 def _after_cause(incident: Incident, effect: Effect) -> Incident:
@@ -93,7 +94,11 @@ def _with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     if worst is None or worst.severity is Severity.INFO or worst.cause != incident.cause:
         return incident
     return replace(
-        incident, summary=worst.summary, evidence=worst.evidence, title_parts=worst.title_parts
+        incident,
+        summary=worst.summary,
+        clients_get=worst.clients_get,
+        evidence=worst.evidence,
+        title_parts=worst.title_parts,
     )
 
 
@@ -101,20 +106,31 @@ def with_failing_requests(
     incident: Incident, group: Group, now: float, catalog: Mapping[str, Detector]
 ) -> Incident:
     """Start the summary with what clients get, if that makes a lesser cause critical."""
+    incident = replace(incident, clients_get=_clients_get(group.root))
     if incident.cause in STOPS_WRITES:
         return incident
     effects = (t for t in group.tracks.values() if t is not group.root and t.last == now)
-    critical = {t.finding.detector: t.finding for t in effects if t.is_critical_symptom}
-    lasting = {cause for cause, one in critical.items() if is_due(group.tracks[one.key], catalog)}
-    if NOT_SERVED in critical:
-        effect, _, _ = critical[NOT_SERVED].summary.partition(";")
-    elif errors_rising.id in critical:
-        effect, _, _ = critical[errors_rising.id].summary.partition(" (")
+    critical = {t.finding.detector: t for t in effects if t.is_critical_symptom}
+    lasting = {cause for cause, track in critical.items() if is_due(track, catalog)}
+    if direct := critical.get(NOT_SERVED) or critical.get(errors_rising.id):
+        effect = _clients_get(direct) or direct.finding.summary
     elif lasting and incident.severity > group.root.finding.severity and group.root.last == now:
-        effect = NO_MEMBER_SERVES if "leader-missing" in lasting else critical[min(lasting)].summary
+        first = critical[min(lasting)].finding
+        effect = NO_MEMBER_SERVES if "leader-missing" in lasting else first.summary
     else:
         return incident
-    return replace(incident, summary=f"{effect}. {incident.summary}")
+    return replace(incident, summary=f"{effect}. {incident.summary}", clients_get=effect)
+
+
+def _clients_get(track: Track) -> str:
+    """A finding that no source can check now may be rebuilt from the text of its incident."""
+    finding, is_held = track.finding, track.observed < track.last
+    return finding.clients_get or (stored_clients_get(finding.summary) if is_held else "")
+
+
+def stored_clients_get(summary: str) -> str:
+    """Return ``clients_get`` where only the text is known, as in the data of earlier releases."""
+    return next((clause for clause in OF_ALL_CLIENTS if summary.startswith(clause)), "")
 
 
 def as_worsened(incident: Incident, group: Group) -> Incident:
@@ -123,14 +139,15 @@ def as_worsened(incident: Incident, group: Group) -> Incident:
     worse = next((finding for finding in later if finding.severity >= incident.severity), None)
     if worse is None:
         return incident
-    return replace(incident, summary=f"{worse.text}. Before: {incident.summary}")
+    summary = f"{worse.text}. Before: {incident.summary}"
+    return replace(incident, summary=summary, clients_get=worse.clients_get)
 
 
 def with_elections(incident: Incident, count: int) -> Incident:
     if not count:
         return incident
     summary = f"Leadership keeps changing ({count} elections). {incident.summary}"
-    return replace(incident, summary=summary)
+    return replace(incident, summary=summary, clients_get="")
 
 
 def closing_note(incident: Incident, tracks: Sequence[Track], now: float) -> str:

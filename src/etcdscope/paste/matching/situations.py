@@ -32,6 +32,7 @@ from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.generic_wording import without_values
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.reference import situations
+from etcdscope.reference.entries import SituationEntry
 from etcdscope.reference.patterns import Patterns
 
 _OPTIONAL: Final = regex(r"\[([^\[\]{]*+\{\w++\}[^\[\]]*+)\]")
@@ -161,6 +162,17 @@ def _patterns() -> Patterns:
 
 def _positions(patterns: Collection[str]) -> frozenset[int]:
     return frozenset(_pattern_positions()[pattern] for pattern in patterns)
+
+
+def longest_delay(entry: SituationEntry, lines: Iterable[SeenLine]) -> float | None:
+    """Return the most seconds that the situation's patterns find as ``took`` in these lines."""
+    patterns = Patterns([*entry.lines, *(variant.line for variant in entry.when)])
+    delays = (
+        parse_go_duration(patterns.groups(index, line.full_text).get("took"))
+        for line in lines
+        for index in patterns.found_in(line.full_text)
+    )
+    return max((seconds for seconds in delays if seconds is not None), default=None)
 
 
 def severity(values: Mapping[str, str]) -> tuple[float, ...]:

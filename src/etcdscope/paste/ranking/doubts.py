@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import UNKNOWN
+from etcdscope.paste.matching.situations import longest_delay
 from etcdscope.paste.ranking.candidates import OTHER_PROGRAM_FAILS
 from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, RESOLVED_RANK, RankedProblem
 from etcdscope.paste.ranking.successes import belongs_to_start
@@ -85,10 +86,11 @@ def _are_checks_of_start(problem: RankedProblem, paste: PastedText) -> bool:
 
 
 def _doubt_about_delay(problem: RankedProblem, paste: PastedText) -> Doubt | None:
-    worst = problem.resolve_entry()[1].get("took", "")
     minutes = max(map(paste.age, problem.lines)) / 60
     usual = max(_LINES_OF_ONE_STALL, _USUAL_DELAYS_PER_MINUTE * minutes)
-    if worst.endswith(" ms") and problem.count_lines(paste) < usual:
+    if not isinstance(problem.entry, SituationEntry) or problem.count_lines(paste) >= usual:
+        return None
+    if (seconds := longest_delay(problem.entry, problem.lines)) is not None and seconds < 1:
         return Doubt("But these delays are few and below a second, as in many healthy clusters.")
     return None
 

@@ -37,7 +37,6 @@ from etcdscope.model.timeseries.window import Window
 # Followers campaign after one to two election timeouts, and a split vote adds one more.
 ELECTION_TIMEOUTS = 3.0
 _NO_APISERVER_WRITES = "No API server completes writes"
-_CAUSE_UNKNOWN = "the cause is not known yet"
 _STATUS = Step(
     "Compare the members: their leaders, their Raft indexes and their errors.",
     "etcdctl --endpoints {endpoints} endpoint status -w table",
@@ -100,9 +99,9 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
     Not:     an ordinary election, or a member that is stopped gracefully.
     """
     if (seconds := seconds_without_login(window)) and seconds >= limits["login"]:
-        summary = f"New clients cannot log in: no login has finished for {seconds:.0f} s"
+        effect = f"New clients cannot log in: no login has finished for {seconds:.0f} s"
         waited = Evidence("login_seconds", seconds, "s", limits["login"], "Authenticate")
-        yield Finding(CLUSTER, Severity.CRITICAL, f"{summary}; {_CAUSE_UNKNOWN}", (waited,))
+        yield _finding(CLUSTER, Severity.CRITICAL, effect, waited)
     if not (failing := failing_voters(window)):
         yield from _hung_writes(window)
         return
@@ -124,9 +123,10 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
         yield _of_cluster(window, Severity.WARNING, NO_MEMBER_SERVES_WELL)
     else:
         for member in lasting:
-            summary = "; ".join((*describe(window, [member]), _CAUSE_UNKNOWN))
-            evidence = (_evidence(window, member),)
-            yield Finding(Subject.member(member), Severity.WARNING, summary, evidence)
+            (effect,) = describe(window, [member])
+            yield _finding(
+                Subject.member(member), Severity.WARNING, effect, _evidence(window, member)
+            )
 
 
 def _kubernetes_outage_seconds(window: Window) -> float:
@@ -147,17 +147,22 @@ def _hung_writes(window: Window) -> Iterator[Finding]:
         member, through = one.affected.name, "" if of_all else f" through {one.name}"
         pending = window.number(member, PROPOSALS_PENDING) or 0.0
         says = f"and none was applied for {one.seconds:.0f} s"
-        yield Finding(
+        yield _finding(
             CLUSTER if of_all else one.affected,
             Severity.CRITICAL if of_all else Severity.WARNING,
-            f"Writes{through} hang, although reads work; {_CAUSE_UNKNOWN}",
-            (window.evidence(member, PROPOSALS_PENDING, pending, says=says),),
+            f"Writes{through} hang, although reads work",
+            window.evidence(member, PROPOSALS_PENDING, pending, says=says),
         )
 
 
 def _of_cluster(window: Window, severity: Severity, effect: str) -> Finding:
-    evidence = tuple(_evidence(window, member) for member in failing_voters(window))
-    return Finding(CLUSTER, severity, f"{effect}; {_CAUSE_UNKNOWN}", evidence)
+    evidence = (_evidence(window, member) for member in failing_voters(window))
+    return _finding(CLUSTER, severity, effect, *evidence)
+
+
+def _finding(subject: Subject, severity: Severity, effect: str, *evidence: Evidence) -> Finding:
+    summary = f"{effect}; the cause is not known yet"
+    return Finding(subject, severity, summary, evidence, clients_get=effect)
 
 
 def _evidence(window: Window, member: str) -> Evidence:

@@ -154,6 +154,7 @@ def _most_fail(
     of_keys = [one for one in most if one.requests in (Requests.READS, Requests.WRITES)]
     worst = max(of_keys or most, key=lambda one: one.failed)
     reason = _reason(window, worst)
+    effect = f"Most {named_failures(window, of_keys or most)} fail"
     shares = tuple(
         Evidence(
             "failed_share",
@@ -168,11 +169,12 @@ def _most_fail(
     return Finding(
         CLUSTER,
         Severity.CRITICAL if of_keys else Severity.WARNING,
-        f"Most {named_failures(window, of_keys or most)} fail ({worst.share:.0%}): {reason.text}",
+        f"{effect} ({worst.share:.0%}): {reason.text}",
         (*evidence, *shares),
         confidence=0.95,
         next_test=reason.next_test,
         variant=reason.variant,
+        clients_get=effect,
     )
 
 
