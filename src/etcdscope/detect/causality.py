@@ -19,6 +19,7 @@ sets how the subjects of cause and effect must be related, and its options limit
 
 from enum import Enum
 from functools import partial
+from typing import Any
 
 from msgspec import Struct
 
@@ -59,34 +60,16 @@ class Relation(Struct, frozen=True):
 
     where: Where
     ids: tuple[str, ...]
-    before: float
-    within: float
-    max_effect_seconds: float
-    may_start_after_cause: bool
-    only_past_effects: bool
-    any_age_at_first: bool
+    before: float = 15.0
+    within: float = 10.0
+    max_effect_seconds: float = UNLIMITED_SECONDS
+    may_start_after_cause: bool = False
+    only_past_effects: bool = False
+    any_age_at_first: bool = False
 
 
-def _relation(
-    where: Where,
-    *ids: str,
-    before: float = 15.0,
-    within: float = 10.0,
-    max_effect_seconds: float = UNLIMITED_SECONDS,
-    may_start_after_cause: bool = False,
-    only_past_effects: bool = False,
-    any_age_at_first: bool = False,
-) -> Relation:
-    return Relation(
-        where,
-        ids,
-        before,
-        within,
-        max_effect_seconds,
-        may_start_after_cause,
-        only_past_effects,
-        any_age_at_first,
-    )
+def _relation(where: Where, *ids: str, **timing: Any) -> Relation:  # noqa: ANN401
+    return Relation(where, ids, **timing)
 
 
 on_any_subject = partial(_relation, Where.ANYWHERE)

@@ -8,12 +8,13 @@ A cause is identified by the id of its detector. ``detect/traits.py`` defines ea
 from collections import defaultdict
 from collections.abc import Iterator
 
-from msgspec import Struct
+from msgspec.structs import asdict
 
 from etcdscope.detect.catalog import DETECTORS, causes_with
 from etcdscope.detect.causality import FAILED_WRITE_EFFECTS, LOSS, Relation, Where
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Subject
+from etcdscope.model.records import replace
 
 INDEPENDENT_FAULTS = frozenset(d.id for d in DETECTORS if d.independent_fault)
 ONE_INCIDENT_PER_CLUSTER = frozenset(d.id for d in DETECTORS if d.one_incident_per_cluster)
@@ -40,7 +41,7 @@ AFTER_OUTAGE = causes_with(Trait.AFTER_OUTAGE)
 SPREADS = causes_with(Trait.SPREADS)
 
 
-class Explanation(Struct, frozen=True):
+class Explanation(Relation, frozen=True, kw_only=True):
     """One row: ``cause`` explains ``effect``; ``detect/causality.py`` documents the fields.
 
     A fault must begin while its cause lasts; symptoms and states may begin later.
@@ -48,27 +49,12 @@ class Explanation(Struct, frozen=True):
 
     cause: str
     effect: str
-    where: Where
-    before: float
-    within: float
-    max_effect_seconds: float
-    may_start_after_cause: bool
-    only_past_effects: bool
-    any_age_at_first: bool
 
 
 def _row(cause: str, effect: str, relation: Relation) -> Explanation:
-    times = relation.before, relation.within, relation.max_effect_seconds
-    may_start_after_cause = relation.may_start_after_cause or effect not in INDEPENDENT_FAULTS
-    return Explanation(
-        cause,
-        effect,
-        relation.where,
-        *times,
-        may_start_after_cause,
-        relation.only_past_effects,
-        relation.any_age_at_first,
-    )
+    if effect not in INDEPENDENT_FAULTS:
+        relation = replace(relation, may_start_after_cause=True)
+    return Explanation(**asdict(relation), cause=cause, effect=effect)
 
 
 def _rows() -> Iterator[Explanation]:
@@ -92,6 +78,7 @@ def _rows() -> Iterator[Explanation]:
 TABLE = tuple(_rows())
 # Causes that take members out of Raft, or delay them.
 DISTURBING = frozenset(row.cause for row in TABLE if row.effect in (*LOSS, "apply-lag"))
+HARM_CLIENTS = DISTURBING | SYMPTOMS | OUTAGE | STOPS_WRITES
 _ABOUT_QUORUM = (DISTURBING | SYMPTOMS | UNREACHABLE | OUTAGE) - PAST_EVENTS
 
 _BY_PAIR: defaultdict[tuple[str, str], list[Explanation]] = defaultdict(list)

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from math import inf
 from typing import Final
 
-from etcdscope.diagnose.causes import DISTURBING, OUTAGE, STOPS_WRITES, SYMPTOMS
+from etcdscope.diagnose.causes import HARM_CLIENTS
 from etcdscope.diagnose.risks import Redundancy
 from etcdscope.diagnose.titles.wording import is_about_service, with_present_effect
 from etcdscope.model.disruption import Disruption, Harm, ServiceRecord
@@ -15,7 +15,6 @@ from etcdscope.model.public.retrospect import follows_an_outage
 from etcdscope.model.records import replace
 from etcdscope.model.text.impact import controller_names, impact_text
 
-_HARM_CLIENTS: Final = DISTURBING | SYMPTOMS | OUTAGE | STOPS_WRITES
 # The first sign of a fault may come this long after a disruption that it caused has ended.
 DETECTION_SECONDS: Final = 3.0
 
@@ -28,7 +27,7 @@ def can_harm_clients(incident: Incident) -> bool:
     return (
         bool(incident.disruptions)
         or is_about_service(incident)
-        or not _HARM_CLIENTS.isdisjoint(causes)
+        or not HARM_CLIENTS.isdisjoint(causes)
     )
 
 

@@ -9,7 +9,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from etcdscope.detect.facts.kubernetes_use import current_use
 from etcdscope.detect.facts.liveness import PortState
 from etcdscope.detect.facts.locations import updated_location
-from etcdscope.detect.facts.member_lists import recently_removed, reported_member_lists, was_listed
+from etcdscope.detect.facts.member_lists import (
+    commonest_cluster_id,
+    recently_removed,
+    reported_member_lists,
+    was_listed,
+)
 from etcdscope.detect.facts.place import current_platform
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
@@ -34,7 +39,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
 
     Only members of the trusted list count, so that an endpoint of another cluster changes nothing.
     """
-    cluster = _majority_cluster_id(window)
+    cluster = commonest_cluster_id(window, (m.id for m in window.members))
     if not cluster:
         return persisted
     if persisted.members and not _may_be_same_cluster(persisted.members, window.members):
@@ -84,14 +89,6 @@ def _without_forced_cluster(history: Sequence[IdentityChange]) -> list[IdentityC
         if change.what not in ("voters", "revision", "index")
         or all(abs(change.at - at) > SAME_RESTART_SECONDS for at in forced_at)
     ]
-
-
-def _majority_cluster_id(window: Window) -> str:
-    votes: dict[str, int] = {}
-    for m in window.members:
-        if cluster_id := window.string(m.id, signals.CLUSTER_ID):
-            votes[cluster_id] = votes.get(cluster_id, 0) + 1
-    return max(votes, key=lambda c: (votes[c], c)) if votes else ""
 
 
 def _may_be_same_cluster(before: Sequence[KnownMember], current: Sequence[Member]) -> bool:
@@ -256,9 +253,5 @@ def _highest(known: float, window: Window, member: str, signal: Signal) -> float
 
 def _certificates(window: Window, member: str) -> dict[str, Certificate]:
     ports = [port for port in window.keys(member, signals.CERTIFICATE) if port != "ours"]
-    points = {port: window.last(member, signals.CERTIFICATE, port) for port in ports}
-    return {
-        port: point.value
-        for port, point in points.items()
-        if point and isinstance(point.value, Certificate)
-    }
+    found = {p: window.typed_value(member, signals.CERTIFICATE, Certificate, p) for p in ports}
+    return {port: certificate for port, certificate in found.items() if certificate}

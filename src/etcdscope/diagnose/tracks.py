@@ -138,36 +138,21 @@ def update_tracks(
     updated = _rekey_tracks(updated, [*findings, *unobserved], now, catalog)
     outage_at = now if any(finding.detector == quorum_lost.id for finding in findings) else inf
     for finding in (*findings, *unobserved):
-        hold_seconds = catalog.get(finding.detector, NO_DETECTOR).closes_after
-        before = updated.get(finding.key)
+        before = updated.get(finding.key) or Track(finding, now, now, 0.0)
         # The evaluations of a lagging agent may be further apart than a finding's hold time.
         continuous = finding.key in tracks and tracks[finding.key].last == previous
-        since = before.since if before and (before.present(now) or continuous) else now
-        last_info_at = (
-            now if finding.severity is Severity.INFO else before.last_info_at if before else 0.0
-        )
-        last_non_latent_at = (
-            now if not finding.latent else before.last_non_latent_at if before else -inf
-        )
-        last_milder_at = (
-            now
-            if finding.severity < Severity.CRITICAL
-            else before.last_milder_at
-            if before
-            else 0.0
-        )
-        earlier_outage_at = before.first_outage_at if before and since < now else inf
+        since = before.since if before.present(now) or continuous else now
         updated[finding.key] = Track(
             finding,
             since,
-            now,
-            hold_seconds,
-            now,
-            interval,
-            last_info_at,
-            last_non_latent_at,
-            last_milder_at,
-            first_outage_at=min(earlier_outage_at, outage_at),
+            last=now,
+            hold_seconds=catalog.get(finding.detector, NO_DETECTOR).closes_after,
+            observed=now,
+            interval=interval,
+            last_info_at=now if finding.severity is Severity.INFO else before.last_info_at,
+            last_non_latent_at=before.last_non_latent_at if finding.latent else now,
+            last_milder_at=now if finding.severity < Severity.CRITICAL else before.last_milder_at,
+            first_outage_at=min(before.first_outage_at if since < now else inf, outage_at),
         )
     for finding in unobserved:
         old = tracks.get(finding.key)

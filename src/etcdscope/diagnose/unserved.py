@@ -4,20 +4,23 @@ The finding is the safety net of the diagnosis. Beside a named cause it would on
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
 
 from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.leader import leader, leader_changes
 from etcdscope.detect.status.members import FOLLOWING, status
 from etcdscope.detect.status.service import READ_LOOKBACK_SECONDS
-from etcdscope.diagnose.causes import DISTURBING, OUTAGE, STOPS_WRITES, SYMPTOMS, subjects_overlap
+from etcdscope.diagnose.causes import (
+    DISTURBING,
+    HARM_CLIENTS,
+    STOPS_WRITES,
+    SYMPTOMS,
+    subjects_overlap,
+)
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.diagnose.tracks import NO_DETECTOR
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.timeseries.window import Window
-
-_HARM_CLIENTS: Final = DISTURBING | OUTAGE | STOPS_WRITES | SYMPTOMS
 
 
 def without_repetition(
@@ -79,7 +82,7 @@ def _reports(
 ) -> bool:
     if catalog.get(other.detector, NO_DETECTOR).planned and other.severity is Severity.INFO:
         return other.subject == unserved.subject != CLUSTER
-    if other.severity < unserved.severity or other.detector not in _HARM_CLIENTS:
+    if other.severity < unserved.severity or other.detector not in HARM_CLIENTS:
         return False
     # Every request passes through the leader, so a member that follows it suffers from its faults.
     follows = status(window, unserved.subject.name).condition in FOLLOWING

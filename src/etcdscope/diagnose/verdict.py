@@ -11,6 +11,7 @@ from etcdscope.detect.facts.backups import backup_status
 from etcdscope.detect.facts.hashes import last_agreement
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader, leader_reported_by
+from etcdscope.detect.facts.member_lists import commonest_cluster_id
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.scrapes import (
     DELAYED,
@@ -47,7 +48,6 @@ from etcdscope.model.incident import (
 )
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
-    CLUSTER_ID,
     RAFT_LEAD,
 )
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
@@ -70,12 +70,7 @@ _BY_URGENCY = (Level.OK, Level.UNKNOWN, Level.WARNING, Level.CRITICAL)
 
 def cluster_id(window: Window) -> str:
     """Return the cluster id of most endpoints, empty if not known."""
-    votes: dict[str, int] = {}
-    for member in window.endpoints.values():
-        reported = window.string(member, CLUSTER_ID, within=900.0)
-        if reported:
-            votes[reported] = votes.get(reported, 0) + 1
-    return max(votes, key=lambda c: (votes[c], c)) if votes else ""
+    return commonest_cluster_id(window, window.endpoints.values(), within=900.0)
 
 
 def verdict(

@@ -38,7 +38,7 @@ _CONFIRM_SECONDS = 4.0
 # After a fault of its member, an API server must reconnect, and be polled again.
 _RECONNECT_SECONDS = 20.0
 # gRPC waits for up to 120 s and a jitter of 20 % before it connects again.
-_BACKOFF_SECONDS = 150.0
+BACKOFF_SECONDS = 150.0
 
 
 class RejectedCertificate(Struct, frozen=True):
@@ -117,7 +117,7 @@ def certificate_rejections(window: Window, endpoint: str) -> Iterator[RejectedCe
     local = binding_of(window, apiserver_name(window, endpoint))
     for writer in logs.writers(window):
         same_host = local.member.id == writer if local else is_loopback(host)
-        for event in logs.events(window, writer, CONNECTION_REJECTED, within=_BACKOFF_SECONDS):
+        for event in logs.events(window, writer, CONNECTION_REJECTED, within=BACKOFF_SECONDS):
             client = event.client.strip("[]")
             from_there = client in addresses or (same_host and is_loopback(client))
             if from_there and _is_about_a_client_certificate(event):

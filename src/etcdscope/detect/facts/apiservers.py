@@ -75,8 +75,7 @@ def request_rate(window: Window, endpoint: str, signal: Signal, *keys: str) -> f
 
 def health(window: Window, endpoint: str) -> Health | None:
     """Return the API server's latest health report."""
-    point = window.last(endpoint, APISERVER_HEALTH)
-    return point.value if point and isinstance(point.value, Health) else None
+    return window.typed_value(endpoint, APISERVER_HEALTH, Health)
 
 
 def fails_etcd_check(state: Health) -> bool:

@@ -17,10 +17,10 @@ LONGEST_ELECTION_SECONDS = 5.0
 
 def flags(window: Window, member: str) -> dict[str, str] | None:
     """Return raft's settings on the member's command line, None if not known."""
-    point = window.last(member, FLAGS, within=FLAGS.keep)  # includes a member that is down
-    if point is None or not isinstance(point.value, tuple):
+    # This includes a member that is down.
+    if (given := window.typed_value(member, FLAGS, tuple, within=FLAGS.keep)) is None:
         return None
-    pairs = [pair for pair in point.value if isinstance(pair, tuple) and len(pair) == 2]
+    pairs = [pair for pair in given if isinstance(pair, tuple) and len(pair) == 2]
     return {str(name): str(value) for name, value in pairs}
 
 

@@ -8,7 +8,6 @@ from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.cluster import Alarm, Hashed
 from etcdscope.model.signal import ALARMS, HASHED, VERSION
 from etcdscope.model.source import SourceName
-from etcdscope.model.timeseries.series import Point
 from etcdscope.model.timeseries.window import Window
 
 # The polls of one round are closer together than this. Scheduled rounds are further apart.
@@ -32,11 +31,10 @@ def latest_hash_comparison(window: Window) -> Comparison | None:
     ended_at: dict[tuple[int, int, str], float] = {}
     for m in window.members:
         version = window.string(m.id, VERSION, within=900.0) or ""
-        for point in window.points(m.id, HASHED)[-2:]:  # this round and the previous one
-            if isinstance(point.value, Hashed):
-                round_key = (point.value.revision, point.value.compact_revision, version)
-                rounds.setdefault(round_key, {})[m.id] = point.value
-                ended_at[round_key] = max(ended_at.get(round_key, 0.0), point.at)
+        for at, hashed in _last_hashes(window, m.id, 2):  # this round and the previous one
+            round_key = (hashed.revision, hashed.compact_revision, version)
+            rounds.setdefault(round_key, {})[m.id] = hashed
+            ended_at[round_key] = max(ended_at.get(round_key, 0.0), at)
     if not rounds:
         return None
     # The current round may be incomplete, so use the latest round with the most responses.
@@ -90,22 +88,18 @@ def group_by_value(
 def differed_twice(window: Window, first: str, second: str) -> bool:
     """Return whether two members differed in their last two comparisons."""
     matches = [
-        p.value.hash == q.value.hash
-        for p in window.points(first, HASHED)[-4:]
-        for q in window.points(second, HASHED)[-4:]
-        if isinstance(p.value, Hashed) and isinstance(q.value, Hashed) and _in_same_round(p, q)
+        own.hash == other.hash
+        for at, own in _last_hashes(window, first, 4)
+        for other_at, other in _last_hashes(window, second, 4)
+        if (own.revision, own.compact_revision) == (other.revision, other.compact_revision)
+        if abs(at - other_at) < HASH_ROUND_SECONDS
     ]
     return len(matches) >= 2 and not any(matches[-2:])
 
 
-def _in_same_round(p: Point, q: Point) -> bool:
-    first, second = p.value, q.value
-    return (
-        isinstance(first, Hashed)
-        and isinstance(second, Hashed)
-        and (first.revision, first.compact_revision) == (second.revision, second.compact_revision)
-        and abs(p.at - q.at) < HASH_ROUND_SECONDS
-    )
+def _last_hashes(window: Window, member: str, count: int) -> list[tuple[float, Hashed]]:
+    points = window.points(member, HASHED)[-count:]
+    return [(at, hashed) for at, hashed in points if isinstance(hashed, Hashed)]
 
 
 def hash_of(window: Window, member: str) -> int:

@@ -26,8 +26,7 @@ _OUTDATED_RATIO = 0.25
 @cached_per_window
 def count_history(window: Window) -> CountHistory | None:
     """Return the history of key-space counts, None without a fresh one."""
-    point = window.last(REGISTRY_ENDPOINT, REGISTRY)
-    return point.value if point and isinstance(point.value, CountHistory) else None
+    return window.typed_value(REGISTRY_ENDPOINT, REGISTRY, CountHistory)
 
 
 class Digest(Struct, frozen=True):

@@ -1,11 +1,12 @@
 """The members' own member lists."""
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 
 from etcdscope.detect.facts.leader import leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.persisted import IdentityChange
-from etcdscope.model.signal import MEMBER_LIST, PROGRESS_MATCH
+from etcdscope.model.signal import CLUSTER_ID, MEMBER_LIST, PROGRESS_MATCH
 from etcdscope.model.timeseries.window import Window
 
 # Member lists are read every 5 s: three in a row must agree.
@@ -126,3 +127,11 @@ def still_listed(window: Window, member: str, since: float) -> bool | None:
     if member_match is None or member_match.at < leader_match.at:
         return False
     return True if leader_match.at > since else None
+
+
+def commonest_cluster_id(
+    window: Window, members: Iterable[str], within: float | None = None
+) -> str:
+    """Return the cluster id that most of these members report, empty if none does."""
+    votes = Counter(filter(None, (window.string(m, CLUSTER_ID, within=within) for m in members)))
+    return max(votes, key=lambda cluster: (votes[cluster], cluster), default="")

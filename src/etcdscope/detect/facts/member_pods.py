@@ -1,6 +1,6 @@
 """The pods of the members. Kubernetes may show those of other etcd clusters too."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from math import inf
 
 from etcdscope.model.cluster import Member
@@ -14,9 +14,15 @@ from etcdscope.model.values.kubernetes import ETCD, StaticPod
 @cached_per_window
 def last_seen_pods(window: Window, kind: str) -> tuple[StaticPod, ...]:
     """Return all pods of that kind as they were last seen, because an outage hides them."""
-    point = window.last(KUBERNETES, KUBE_PODS, within=inf)
-    known = point.value if point and isinstance(point.value, tuple) else ()
+    known = window.typed_value(KUBERNETES, KUBE_PODS, tuple, within=inf) or ()
     return tuple(pod for pod in known if isinstance(pod, StaticPod) and pod.kind == kind)
+
+
+def pod_history(window: Window, over: float | None = None) -> Iterator[tuple[float, StaticPod]]:
+    """Yield every pod of every poll of Kubernetes with the poll's time, oldest first."""
+    for at, value in window.points(KUBERNETES, KUBE_PODS, over=over):
+        all_pods = value if isinstance(value, tuple) else ()
+        yield from ((at, pod) for pod in all_pods if isinstance(pod, StaticPod))
 
 
 @cached_per_window

@@ -54,9 +54,8 @@ class NodeBinding(Struct, frozen=True):
 
 def kubernetes_fact(window: Window, signal: Signal, kind: type[T]) -> T | None:
     """Return the last value from Kubernetes, None if it is too old or of another type."""
-    point = window.last(KUBERNETES, signal)
-    value = point.value if point and may_serve_kubernetes(window) else None
-    return value if isinstance(value, kind) else None
+    value = window.typed_value(KUBERNETES, signal, kind)
+    return value if value is not None and may_serve_kubernetes(window) else None
 
 
 def backup_jobs(window: Window) -> tuple[BackupJob, ...]:

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from etcdscope.detect.facts.authentication import authentication_is_on
+from etcdscope.detect.facts.replication import apply_gaps
 from etcdscope.detect.facts.scrapes import scraped_members
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.knowledge import thresholds
@@ -20,8 +21,6 @@ from etcdscope.model.knowledge.grpc_codes import (
 )
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
-    APPLIED_INDEX,
-    COMMITTED_INDEX,
     GRPC_ERRORS,
     GRPC_STARTED,
     STATUS_ERRORS,
@@ -148,12 +147,7 @@ def _explain_resource_exhausted(window: Window) -> str:
         alarms = window.last(member.id, STATUS_ERRORS)
         if alarms and isinstance(alarms.value, tuple) and "NOSPACE" in str(alarms.value):
             return '"database space exceeded", NOSPACE alarm is raised'
-        gaps = [
-            committed - applied
-            for committed, applied in window.paired(
-                member.id, COMMITTED_INDEX, APPLIED_INDEX, over=5
-            )
-        ]
+        gaps = apply_gaps(window, member.id, 5)
         if gaps and max(gaps) > REFUSAL_GAP_ENTRIES / 2:
             return '"too many requests", the member applies entries too slowly'
     if not any(window.last(member.id, STATUS_ERRORS) for member in window.members):

@@ -179,6 +179,12 @@ def lag_evidence(
     )
 
 
+def apply_gaps(window: Window, member: str, over: float) -> list[float]:
+    """Return how many committed entries the member had yet to apply at each recent poll."""
+    indexes = window.paired(member, COMMITTED_INDEX, APPLIED_INDEX, over=over)
+    return [committed - applied for committed, applied in indexes]
+
+
 def has_applied(window: Window, member: str, at: float, earlier: float) -> bool | None:
     """Return whether by ``at`` the member had applied all commits older than ``earlier`` s."""
     applied = [s.value for s in window.samples(member, APPLIED_INDEX) if s.at <= at]

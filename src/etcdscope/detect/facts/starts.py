@@ -12,14 +12,14 @@ from msgspec import Struct
 
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.liveness import PortState, port_state
-from etcdscope.detect.facts.member_pods import pod_of
+from etcdscope.detect.facts.member_pods import pod_history, pod_of
 from etcdscope.detect.facts.nodes import kubernetes_evidence, pods
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import LIVENESS, PORT_STATE
-from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
+from etcdscope.model.signal_kubernetes import KUBE_PODS
 from etcdscope.model.text.formatting import duration, elapsed
 from etcdscope.model.timeseries.window import Window, cached_per_window
-from etcdscope.model.values.kubernetes import ETCD, StaticPod
+from etcdscope.model.values.kubernetes import ETCD
 from etcdscope.model.values.logs import SERVER_STARTING
 
 # A process that ran for longer than this started successfully.
@@ -96,8 +96,9 @@ def _from_kubelet(window: Window, member: str) -> Iterator[FailedStarts]:
             or termination.ended - termination.began > MAX_STARTUP_SECONDS
         ):
             continue
-        before = [p for at, p in _pod_history(window, pod.name) if at <= responded_at]
-        after = [p for at, p in _pod_history(window, pod.name) if at > responded_at]
+        history = [(at, p) for at, p in pod_history(window) if p.name == pod.name]
+        before = [p for at, p in history if at <= responded_at]
+        after = [p for at, p in history if at > responded_at]
         description = f"exit code {termination.code}, {pod.restarts} restarts in all"
         yield FailedStarts(
             max(pod.restarts - (before[-1].restarts if before else 0), 1),
@@ -108,12 +109,6 @@ def _from_kubelet(window: Window, member: str) -> Iterator[FailedStarts]:
             ),
             termination.ended - termination.began,
         )
-
-
-def _pod_history(window: Window, name: str) -> Iterator[tuple[float, StaticPod]]:
-    for at, value in window.points(KUBERNETES, KUBE_PODS):
-        all_pods = value if isinstance(value, tuple) else ()
-        yield from ((at, p) for p in all_pods if isinstance(p, StaticPod) and p.name == name)
 
 
 def _from_ports(window: Window, member: str) -> Iterator[FailedStarts]:

@@ -209,17 +209,9 @@ def leader_flapping(window: Window, limits: Limits) -> Iterator[Finding]:
     }
     max_changes = max((count for count in changes.values() if count), default=0.0)
     restarted = sum(process_restarts(window, m.id, FLAP_LOOKBACK_SECONDS) for m in window.members)
-    recent = max(
-        (
-            count or 0.0
-            for m in window.members
-            if (
-                count := Measurements(window, m.id).increase(
-                    LEADER_CHANGES, over=2 * window.interval
-                )
-            )
-        ),
-        default=0.0,
+    recent = any(
+        Measurements(window, m.id).increase(LEADER_CHANGES, over=2 * window.interval)
+        for m in window.members
     )
     if not recent or not (severity := limits.severity_for(max_changes - restarted)):
         return

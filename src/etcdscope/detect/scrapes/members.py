@@ -24,6 +24,7 @@ from etcdscope.detect.status.scraped import needs_leader_metrics
 from etcdscope.detect.status.voters import voters
 from etcdscope.model.finding import (
     Alternative,
+    Evidence,
     Finding,
     Limits,
     RuledOut,
@@ -139,14 +140,16 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.WARNING,
             f"{member.label} is cut off from its peers: it has no leader, a quorum follows"
             f" {window.label(leader_id)}",
-            (
-                window.evidence(member.id, HAS_LEADER, 0.0, says=f"{member.label} has no leader"),
-                *peer_links(window, member.id),
-            ),
+            _leaderless_evidence(window, member.id),
             ruled_out=(RuledOut("member-down", "Prometheus reads its metrics"),),
             confidence=0.8,
             alternatives=(Alternative("link-one-way", 0.15, "perhaps one direction still works"),),
         )
+
+
+def _leaderless_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
+    says = f"{window.label(member)} has no leader"
+    return window.evidence(member, HAS_LEADER, 0.0, says=says), *peer_links(window, member)
 
 
 def _is_isolated(window: Window, member: str) -> bool:
@@ -171,12 +174,7 @@ def link_cut(window: Window, limits: Limits) -> Iterator[Finding]:
                 Severity.WARNING,
                 f"{member.label} does not hear the leader"
                 f" {window.label(leader_id)}, only other members",
-                (
-                    window.evidence(
-                        member.id, HAS_LEADER, 0.0, says=f"{member.label} has no leader"
-                    ),
-                    *peer_links(window, member.id),
-                ),
+                _leaderless_evidence(window, member.id),
                 ruled_out=(RuledOut("member-isolated", "it still receives from a peer"),),
                 confidence=0.7,
                 alternatives=(Alternative("link-lossy", 0.25, "metrics do not show packet loss"),),

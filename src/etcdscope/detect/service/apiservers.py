@@ -6,6 +6,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.answers import FAILING_SHARE, METHODS, PARTLY_FAILING_SHARE
+from etcdscope.detect.facts.apiserver_storage import BACKOFF_SECONDS
 from etcdscope.detect.facts.apiservers import (
     apiserver_never_responded,
     apiserver_pod,
@@ -48,8 +49,6 @@ SLOW_WRITE_SECONDS: Final = 0.25
 MIN_WRITES: Final = 3
 # An API server's counters are evidence for this long, which allows for one lost scrape.
 MAX_SCRAPE_AGE_SECONDS: Final = 35.0
-# gRPC waits for up to 120 s and a jitter of 20 % before it connects again.
-BACKOFF_SECONDS: Final = 150.0
 # An API server has a connection to etcd for each resource, with a watch on it.
 MIN_WATCH_STREAMS: Final = 10
 # The reason of an API server that refuses connections.

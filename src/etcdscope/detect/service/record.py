@@ -60,7 +60,6 @@ class _Draft:
     def __init__(self, window: Window, before: ServiceRecord) -> None:
         self._window, now = window, window.now
         self._ended: list[Disruption] = []  # by this evaluation, in the layer below
-        self._observed_since = window.began
         disruptions = before.disruptions
         if now < before.until:  # the clock was set back, and the history keeps what came later
             before, disruptions = ServiceRecord(), ()

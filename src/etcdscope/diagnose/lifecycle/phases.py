@@ -26,39 +26,19 @@ class Trigger(Enum):
     ENDED = "ended"
 
 
+_USUAL: Final = {
+    Trigger.CAUSE_FOUND: Phase.ACTIVE,
+    Trigger.EFFECTS_REMAIN: Phase.RECOVERING,
+    Trigger.ENDED: Phase.CLOSED,
+}
+_SOON: Final = {Trigger.MAY_RETURN_SOON: Phase.FLAPPING}
+_LATER: Final = {Trigger.MAY_RETURN_LATER: Phase.DORMANT}
+
 # A trigger that is not listed for a phase is a bug. Nothing leaves CLOSED.
 TRANSITIONS: Final[Mapping[Phase, Mapping[Trigger, Phase]]] = {
-    Phase.ACTIVE: {
-        Trigger.CAUSE_FOUND: Phase.ACTIVE,
-        Trigger.EFFECTS_REMAIN: Phase.RECOVERING,
-        Trigger.MAY_RETURN_SOON: Phase.FLAPPING,
-        Trigger.MAY_RETURN_LATER: Phase.DORMANT,
-        Trigger.ENDED: Phase.CLOSED,
-    },
-    Phase.RECOVERING: {
-        Trigger.CAUSE_FOUND: Phase.ACTIVE,
-        Trigger.EFFECTS_REMAIN: Phase.RECOVERING,
-        Trigger.MAY_RETURN_SOON: Phase.FLAPPING,
-        Trigger.MAY_RETURN_LATER: Phase.DORMANT,
-        Trigger.ENDED: Phase.CLOSED,
-    },
-    Phase.FLAPPING: {
-        Trigger.CAUSE_FOUND: Phase.ACTIVE,
-        Trigger.EFFECTS_REMAIN: Phase.RECOVERING,
-        Trigger.MAY_RETURN_SOON: Phase.FLAPPING,
-        Trigger.ENDED: Phase.CLOSED,
-    },
-    Phase.DORMANT: {
-        Trigger.CAUSE_FOUND: Phase.ACTIVE,
-        Trigger.EFFECTS_REMAIN: Phase.RECOVERING,
-        Trigger.MAY_RETURN_LATER: Phase.DORMANT,
-        Trigger.ENDED: Phase.CLOSED,
-    },
-    Phase.RESTORED: {
-        Trigger.CAUSE_FOUND: Phase.ACTIVE,
-        Trigger.EFFECTS_REMAIN: Phase.RESTORED,
-        Trigger.MAY_RETURN_SOON: Phase.FLAPPING,
-        Trigger.MAY_RETURN_LATER: Phase.DORMANT,
-        Trigger.ENDED: Phase.CLOSED,
-    },
+    Phase.ACTIVE: _USUAL | _SOON | _LATER,
+    Phase.RECOVERING: _USUAL | _SOON | _LATER,
+    Phase.FLAPPING: _USUAL | _SOON,
+    Phase.DORMANT: _USUAL | _LATER,
+    Phase.RESTORED: _USUAL | _SOON | _LATER | {Trigger.EFFECTS_REMAIN: Phase.RESTORED},
 }

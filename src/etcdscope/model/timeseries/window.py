@@ -271,9 +271,17 @@ class Window(Struct, frozen=True):
         point = self.last(member, signal, key, within=within)
         return point.value if point and isinstance(point.value, str) else None
 
-    def typed_value(self, member: str, signal: Signal, kind: type[T], key: str = "") -> T | None:
+    def typed_value(
+        self,
+        member: str,
+        signal: Signal,
+        kind: type[T],
+        key: str = "",
+        *,
+        within: float | None = None,
+    ) -> T | None:
         """Return the newest value of that type, None if it is too old or missing."""
-        point = self.last(member, signal, key)
+        point = self.last(member, signal, key, within=within)
         return point.value if point and isinstance(point.value, kind) else None
 
     def samples(

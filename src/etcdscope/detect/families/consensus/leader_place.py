@@ -6,7 +6,7 @@ from etcdscope.detect.causality import on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
-from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence, nodes
+from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.remedy import Procedure, remedy
@@ -107,13 +107,12 @@ def _slower_disk_finding(window: Window, leader_id: str, limits: Limits) -> Find
 
 def _remote_zone_finding(window: Window, leader_id: str) -> Finding | None:
     """Return a finding if a quorum of voters is in one zone, and the leader in another."""
-    known_nodes = nodes(window)
     zones = {
         binding.member.id: binding.node.zone
         for binding in bindings(window)
         if binding.node and binding.node.zone
     }
-    if known_nodes is None or leader_id not in zones or len(window.voters) < 3:
+    if leader_id not in zones or len(window.voters) < 3:
         return None
     follower_zones = [zones.get(v.id, "") for v in window.voters if v.id != leader_id]
     majority_zone = max(set(follower_zones), key=follower_zones.count)

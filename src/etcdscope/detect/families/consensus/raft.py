@@ -15,7 +15,11 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.refusals import REFUSAL_GAP_ENTRIES
-from etcdscope.detect.facts.replication import THROUGHPUT_SETTLE_SECONDS, replication_lag
+from etcdscope.detect.facts.replication import (
+    THROUGHPUT_SETTLE_SECONDS,
+    apply_gaps,
+    replication_lag,
+)
 from etcdscope.detect.facts.round_trips import exceeds_cpu_delay, quorum_wait_seconds
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
@@ -79,12 +83,7 @@ def apply_lag(window: Window, limits: Limits) -> Iterator[Finding]:
     Next:    Look for slow backend commits, a defragmentation, or one very large transaction.
     """
     for member in window.evaluable_members:
-        gaps = [
-            committed - applied
-            for committed, applied in window.paired(
-                member, COMMITTED_INDEX, APPLIED_INDEX, over=5.0
-            )
-        ]
+        gaps = apply_gaps(window, member, 5.0)
         if len(gaps) < 2 or not (severity := limits.severity_for(min(gaps))):
             continue
         yield Finding(
@@ -421,14 +420,13 @@ def snapshot_storm(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _snapshot_count_from_metrics(window: Window, leader_id: str, member: str) -> float:
     """Return how many snapshots the leader's metrics count, or 0 if none of them is recent."""
-    signals = (SNAPSHOTS_SENT, SNAPSHOT_SEND_FAILURES)
-    total = sum(
-        observed(window, leader_id).increase(s, member, over=STORM_LOOKBACK_SECONDS) or 0.0
-        for s in signals
+    increase, signals = (
+        observed(window, leader_id).increase,
+        (SNAPSHOTS_SENT, SNAPSHOT_SEND_FAILURES),
     )
-    recent = sum(
-        observed(window, leader_id).increase(s, member, over=STORM_RESOLVE_SECONDS) or 0.0
-        for s in signals
+    total, recent = (
+        sum(increase(signal, member, over=over) or 0.0 for signal in signals)
+        for over in (STORM_LOOKBACK_SECONDS, STORM_RESOLVE_SECONDS)
     )
     in_flight = bool(window.number(leader_id, SNAPSHOT_SENDS, member))
     return total + in_flight if recent or in_flight else 0.0

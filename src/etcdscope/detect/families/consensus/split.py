@@ -90,10 +90,8 @@ def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _has_dropped(window: Window, member: str, other: str) -> bool:
     """Return whether a member's own member list is known, and lacks the other member."""
-    point = window.last(member, MEMBER_LIST)
-    if point is None or not isinstance(point.value, MemberList):
-        return False
-    return all(listed.id != other for listed in point.value.members)
+    own_list = window.typed_value(member, MEMBER_LIST, MemberList)
+    return own_list is not None and all(listed.id != other for listed in own_list.members)
 
 
 def _claims_leadership(window: Window, member: str) -> bool:
@@ -146,7 +144,6 @@ def _split_brain_finding(window: Window, member: str, leader_id: str) -> Finding
 
 
 def _member_list_evidence(window: Window, member: str) -> Iterator[Evidence]:
-    member_list = window.last(member, MEMBER_LIST)
-    if member_list and isinstance(member_list.value, MemberList):
-        names = join_with_and(sorted(m.label for m in member_list.value.members))
+    if member_list := window.typed_value(member, MEMBER_LIST, MemberList):
+        names = join_with_and(sorted(m.label for m in member_list.members))
         yield window.evidence(member, MEMBER_LIST, names, says="its own member list")

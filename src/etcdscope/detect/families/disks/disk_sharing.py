@@ -13,6 +13,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import is_cpu_starved
+from etcdscope.detect.facts.disk import MIN_FSYNC_SAMPLES
 from etcdscope.detect.facts.host import HOST_LOOKBACK_SECONDS, disk_evidence, host_rate
 from etcdscope.detect.facts.shortage import largest_writer
 from etcdscope.detect.observed import observed
@@ -40,8 +41,6 @@ from etcdscope.model.timeseries.window import Window
 from etcdscope.model.usage import Consumer
 
 BYTES_PER_MB = 1e6
-# The median of fewer fsyncs is not meaningful.
-MIN_FSYNC_COUNT = 3
 
 
 class DiskContention(Struct, frozen=True):
@@ -103,7 +102,7 @@ def disk_shared(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _measure_contention(window: Window, member: str, limits: Limits) -> DiskContention | None:
     fsync = observed(window, member).quantile(WAL_FSYNC, 0.5, over=HOST_LOOKBACK_SECONDS)
-    if not fsync or fsync.count < MIN_FSYNC_COUNT or fsync.value < limits["info"]:
+    if not fsync or fsync.count < MIN_FSYNC_SAMPLES or fsync.value < limits["info"]:
         return None
     if (host_rate(window, member, DISK_BUSY) or 0.0) < limits["busy"] or is_cpu_starved(
         window, member

@@ -2,8 +2,6 @@
 
 from collections.abc import Iterator
 
-from msgspec import Struct
-
 from etcdscope.detect.causality import (
     ELECTIONS,
     LINKS,
@@ -42,14 +40,6 @@ BYTES_PER_GIB = 1 << 30
 FILL_RATE_LOOKBACK_SECONDS = 60.0
 # A running member that cannot write logs the error with every attempt.
 MAX_LOG_ERROR_AGE_SECONDS = 60.0
-
-
-class Shortage(Struct, frozen=True):
-    """A shortage of space or inodes on one file system."""
-
-    severity: Severity
-    summary: str
-    evidence: tuple[Evidence, ...]
 
 
 @detector(
@@ -114,19 +104,10 @@ def disk_full(window: Window, limits: Limits) -> Iterator[Finding]:
         if not shortages:
             continue
         worst = max(shortages, key=lambda s: s.severity)
-        latent = worst.severity < Severity.CRITICAL
-        if latent and Subject.member(member.id) in log_findings:
+        if worst.latent and worst.subject in log_findings:
             continue
-        log_findings.pop(Subject.member(member.id), None)
-        yield Finding(
-            Subject.member(member.id),
-            worst.severity,
-            worst.summary,
-            worst.evidence,
-            ruled_out=(RuledOut("quota-exhausted", "it is the file system, not etcd's quota"),),
-            confidence=0.95,
-            latent=latent,
-        )
+        log_findings.pop(worst.subject, None)
+        yield worst
     # The logs cover hosts that are not monitored, and disks that were full only between two polls.
     yield from log_findings.values()
 
@@ -152,7 +133,7 @@ def _findings_from_logs(window: Window) -> Iterator[Finding]:
         )
 
 
-def _find_shortage(window: Window, member: str, directory: str, limits: Limits) -> Shortage | None:
+def _find_shortage(window: Window, member: str, directory: str, limits: Limits) -> Finding | None:
     """Return the shortage on the file system of ``directory``, which is "wal" or "data"."""
     free, size = (
         window.number(member, FS_FREE, directory),
@@ -174,13 +155,15 @@ def _find_shortage(window: Window, member: str, directory: str, limits: Limits) 
         inode_evidence = window.evidence(
             member, FS_INODES_FREE, free_inodes, limit=limits["inodes"]
         )
-        return Shortage(Severity.CRITICAL, f"{disk_label} has no inodes left", (inode_evidence,))
+        return _shortage(
+            member, Severity.CRITICAL, f"{disk_label} has no inodes left", (inode_evidence,)
+        )
     if free < limits["critical_bytes"]:
         summary = f"{disk_label} is full: {mib(free)} left, but the next WAL segment needs 64 MiB"
-        return Shortage(Severity.CRITICAL, summary, evidence)
+        return _shortage(member, Severity.CRITICAL, summary, evidence)
     if free < limits["share"] * size and free < limits["warning_bytes"]:
         summary = f"{disk_label} is almost full: {mib(free)} of {mib(size)} left"
-        return Shortage(Severity.WARNING, summary, evidence)
+        return _shortage(member, Severity.WARNING, summary, evidence)
     seconds_left = (
         None
         if _defrag_copy_fits(window, member, free)
@@ -189,8 +172,22 @@ def _find_shortage(window: Window, member: str, directory: str, limits: Limits) 
     if seconds_left is not None and seconds_left < limits["lasts"] and free < 0.5 * size:
         minutes = max(seconds_left / 60, 1)
         summary = f"{disk_label} will be full in {minutes:.0f} min at this rate: {mib(free)} left"
-        return Shortage(Severity.WARNING, summary, evidence)
+        return _shortage(member, Severity.WARNING, summary, evidence)
     return None
+
+
+def _shortage(
+    member: str, severity: Severity, summary: str, evidence: tuple[Evidence, ...]
+) -> Finding:
+    return Finding(
+        Subject.member(member),
+        severity,
+        summary,
+        evidence,
+        ruled_out=(RuledOut("quota-exhausted", "it is the file system, not etcd's quota"),),
+        confidence=0.95,
+        latent=severity < Severity.CRITICAL,
+    )
 
 
 def _defrag_copy_fits(window: Window, member: str, free: float) -> bool:
@@ -207,8 +204,7 @@ def _seconds_until_full(
     Once reported, a forecast uses the mean rate, so that a pause in the writes does not end the
     finding.
     """
-    points = window.points(member, FS_FREE, directory, over=FILL_RATE_LOOKBACK_SECONDS)
-    samples = [(p.at, p.value) for p in points if isinstance(p.value, float)]
+    samples = window.samples(member, FS_FREE, directory, over=FILL_RATE_LOOKBACK_SECONDS)
     span = samples[-1][0] - samples[0][0] if samples else 0.0
     if limits.hysteresis_applied and span:
         used = samples[0][1] - samples[-1][1]

@@ -28,8 +28,7 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and, mib
 from etcdscope.model.timeseries.measurements import Measurements, Quantile
-from etcdscope.model.timeseries.series import Point
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.timeseries.window import Sample, Window
 from etcdscope.model.values.kubernetes import APISERVER, KubernetesUse
 
 # API servers refresh the size every 30 s; a defragmentation can halve it in between.
@@ -48,29 +47,23 @@ _MIN_READS = 10.0
 RECOUNT_SECONDS = 150.0
 
 
-def cached_revision(window: Window, endpoint: str, scrapes_ago: int = 0) -> Point | None:
+def cached_revision(window: Window, endpoint: str, scrapes_ago: int = 0) -> Sample | None:
     """Return the highest revision in the API server's watch caches, by default the latest value.
 
     Resources in a separate etcd (--etcd-servers-overrides) are skipped, because their revisions are
     unrelated.
     """
     overridden = _overridden_resources(window)
-    highest: Point | None = None
+    highest: Sample | None = None
     for key in window.keys(endpoint, APISERVER_CACHE_REVISION):
         group, _, resource = key.rpartition("/")
-        points = window.points(endpoint, APISERVER_CACHE_REVISION, key)
+        points = window.samples(endpoint, APISERVER_CACHE_REVISION, key)
         if (group, resource) in overridden or len(points) <= scrapes_ago:
             continue
         point = points[-1 - scrapes_ago]
-        if isinstance(point.value, (int, float)) and (
-            highest is None or point.value > _numeric_value(highest)
-        ):
+        if highest is None or point.value > highest.value:
             highest = point
     return highest if highest and highest.at > window.now - 60.0 else None
-
-
-def _numeric_value(point: Point) -> float:
-    return point.value if isinstance(point.value, (int, float)) else 0.0
 
 
 def _overridden_resources(window: Window) -> frozenset[tuple[str, str]]:
@@ -200,18 +193,15 @@ def _revisions_if_cache_ahead(window: Window, endpoint: str) -> tuple[float, flo
     cached = cached_revision(window, endpoint)
     if cached is None:
         return None
-    later_revisions = [
-        _numeric_value(p)
+    later = [
+        revision
         for m in window.voters
-        if (p := window.last(m.id, REVISION)) and p.at > cached.at and responds(window, m.id)
+        if (revision := window.number(m.id, REVISION)) is not None
+        if window.columns(m.id, REVISION).newest.at > cached.at and responds(window, m.id)
     ]
-    if (
-        not later_revisions
-        or len(later_revisions) < window.quorum
-        or _numeric_value(cached) <= max(later_revisions)
-    ):
+    if not later or len(later) < window.quorum or cached.value <= max(later):
         return None
-    return _numeric_value(cached), max(later_revisions)
+    return cached.value, max(later)
 
 
 def _object_shortfalls(window: Window, endpoint: str) -> list[tuple[str, float, float]]:
@@ -243,11 +233,11 @@ def _object_shortfalls(window: Window, endpoint: str) -> list[tuple[str, float, 
 def _revision_diverges(window: Window, endpoint: str, others: Sequence[str]) -> bool:
     """Return whether the cached revision is far from those of the other API servers and etcd."""
     cached = cached_revision(window, endpoint)
-    other_revisions = [_numeric_value(p) for e in others if (p := cached_revision(window, e))]
+    other_revisions = [p.value for e in others if (p := cached_revision(window, e))]
     other_revisions += [n for m in window.voters if (n := window.number(m.id, REVISION))]
     if cached is None or not other_revisions:
         return False
-    revision = _numeric_value(cached)
+    revision = cached.value
     return all(
         abs(revision - other) > MIN_REVISION_GAP_RATIO * max(revision, other)
         for other in other_revisions
@@ -406,15 +396,15 @@ def _cache_lag_seconds(window: Window, endpoint: str) -> float | None:
     return min(known_ages) if len(known_ages) == 2 else None
 
 
-def _revision_age_seconds(window: Window, cached: Point) -> float | None:
+def _revision_age_seconds(window: Window, cached: Sample) -> float | None:
     """Return how long etcd had been past the cached revision when the cache was scraped."""
     max_age: float | None = None
     for member in window.voters:
         superseded_at: float | None = None
-        for point in reversed(window.points(member.id, REVISION)):
+        for point in reversed(window.samples(member.id, REVISION)):
             if point.at > cached.at:
                 continue
-            if _numeric_value(point) <= _numeric_value(cached):
+            if point.value <= cached.value:
                 break
             superseded_at = point.at
         age = cached.at - superseded_at if superseded_at is not None else 0.0

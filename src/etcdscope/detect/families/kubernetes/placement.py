@@ -6,6 +6,7 @@ from etcdscope.detect.causality import UNLIMITED_SECONDS, on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import is_new, reported_member_lists, seconds_listed
+from etcdscope.detect.facts.member_pods import pod_history
 from etcdscope.detect.facts.nodes import (
     BY_ADDRESS,
     NODE_JOIN_SECONDS,
@@ -108,7 +109,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
              removed, which may take two minutes; a learner, or a member of the last five minutes,
              whose node is joining; names that can be matched only through DNS.
     """
-    if not is_stacked(window) or nodes(window) is None:
+    if not is_stacked(window):
         return
     for placement in bindings(window):
         peer_hosts = hosts(placement.member.peer_urls)
@@ -370,6 +371,5 @@ def _was_just_added(window: Window, member: str) -> bool:
 def _recently_had_pod(window: Window, placement: NodeBinding) -> bool:
     """Return whether the node had an etcd pod within the last two minutes."""
     node = placement.node.name if placement.node else ""
-    recent = window.points(KUBERNETES, KUBE_PODS, over=NEW_POD_SECONDS)
-    pod_lists = [p.value for p in recent if isinstance(p.value, tuple)]
-    return any(pod.node == node and pod.kind == ETCD for pods in pod_lists for pod in pods)
+    recent = pod_history(window, over=NEW_POD_SECONDS)
+    return any(pod.node == node and pod.kind == ETCD for _, pod in recent)

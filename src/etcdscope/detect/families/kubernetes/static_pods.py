@@ -4,12 +4,14 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from etcdscope.detect.causality import ELECTIONS, UNLIMITED_SECONDS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.member_pods import pod_history
 from etcdscope.detect.facts.nodes import binding_of, kubernetes_evidence, members_used_by, pods
+from etcdscope.detect.facts.starts import STOP_EXIT_CODES
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import PROCESS_START, QUOTA_BYTES
-from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
+from etcdscope.model.signal_kubernetes import KUBE_PODS
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import hosts, is_loopback
 from etcdscope.model.text.formatting import elapsed, join_with_and, mib
@@ -280,7 +282,7 @@ def _is_in_kill_loop(window: Window, pod: StaticPod, min_restarts: float) -> boo
 
 def _was_stopped(termination: Ending) -> bool:
     """Return whether the exit code indicates SIGTERM or SIGKILL, excluding OOM kills."""
-    return termination.code in {0, 137, 143} and termination.reason != "OOMKilled"
+    return termination.code in STOP_EXIT_CODES and termination.reason != "OOMKilled"
 
 
 def _restarted_repeatedly(window: Window, pod: StaticPod) -> bool:
@@ -289,13 +291,7 @@ def _restarted_repeatedly(window: Window, pod: StaticPod) -> bool:
     If etcdscope has not observed two restarts itself, it uses the start time of the last terminated
     run, because that run also began with a restart.
     """
-    counts = [
-        p.restarts
-        for point in window.points(KUBERNETES, KUBE_PODS)
-        if isinstance(point.value, tuple)
-        for p in point.value
-        if isinstance(p, StaticPod) and p.name == pod.name
-    ]
+    counts = [p.restarts for _, p in pod_history(window) if p.name == pod.name]
     observed_restarts = pod.restarts - min(counts, default=pod.restarts)
     last_run_started_at = pod.ending.began if pod.ending else 0.0
     return observed_restarts >= 2 or window.now - last_run_started_at < ROLLING_CHANGE_SECONDS

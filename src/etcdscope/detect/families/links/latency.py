@@ -17,6 +17,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.links import LOSSY_RETRANSMIT_RATIO, retransmit_share
 from etcdscope.detect.facts.replication import (
     MIN_LAG_SECONDS,
+    apply_gaps,
     count_lag_episodes,
     lag_evidence,
     longest_progress_gap,
@@ -40,8 +41,6 @@ from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Seve
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy, restart_each
 from etcdscope.model.signal import (
-    APPLIED_INDEX,
-    COMMITTED_INDEX,
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
     PEER_RTT,
@@ -73,12 +72,7 @@ def _leader_disk_delay_seconds(window: Window, leader_id: str) -> float:
 
 def _applies_promptly(window: Window, member: str) -> bool:
     """Return whether the member applies committed entries without lag, or True if unknown."""
-    gaps = [
-        committed - applied
-        for committed, applied in window.paired(
-            member, COMMITTED_INDEX, APPLIED_INDEX, over=ROUND_TRIP_LOOKBACK_SECONDS
-        )
-    ]
+    gaps = apply_gaps(window, member, ROUND_TRIP_LOOKBACK_SECONDS)
     return not gaps or median(gaps) <= MAX_UNAPPLIED_ENTRIES
 
 

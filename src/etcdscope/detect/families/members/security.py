@@ -203,10 +203,8 @@ def _expiry_times(window: Window) -> Iterator[_Expiry]:
 
 
 def _life_seconds(window: Window, member: str, port: str) -> float:
-    point = window.last(member, CERTIFICATE, port)
-    if point is None or not isinstance(point.value, Certificate):
-        return inf
-    return point.value.not_after - point.value.not_before
+    certificate = window.typed_value(member, CERTIFICATE, Certificate, port)
+    return certificate.not_after - certificate.not_before if certificate else inf
 
 
 def _to_report(due: list[_Expiry]) -> list[_Expiry]:

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from math import inf
 
 from etcdscope.detect.causality import (
-    KUBERNETES,
     NOT_SERVED,
     SLOW_REQUESTS,
     UNLIMITED_SECONDS,
@@ -56,8 +55,6 @@ _STATUS = Step(
     explains=(
         on_contained_subject(*SLOW_REQUESTS, "proposals-failing", before=UNLIMITED_SECONDS),
         on_any_subject("quorum-margin-zero", before=UNLIMITED_SECONDS),
-        on_any_subject("errors-rising", within=20),
-        on_any_subject(*KUBERNETES, within=60),
     ),
     kubernetes="one API server",
     impact="Requests through this member can stall or fail.",
