@@ -237,7 +237,7 @@ def _applies_nothing(window: Window, member: str) -> bool:
 def _cache_is_ahead(window: Window, voters: list[str]) -> bool:
     revision = max((n for m in voters for n in window.numbers(m, REVISION, over=inf)), default=inf)
     cached = (point.value for e in apiservers(window) if (point := cached_revision(window, e)))
-    return any(isinstance(one, float) and one > revision + _FAR_AHEAD_REVISIONS for one in cached)
+    return any(one > revision + _FAR_AHEAD_REVISIONS for one in cached)
 
 
 def unconfirmed_findings(state: State) -> list[Finding]:
