@@ -46,7 +46,7 @@ async def test_the_month_shows_its_text_and_fits_the_screen(pages, agent, size, 
             "The loads differ too much",
         )
 
-        assert await look.page.locator(".day .is-outage").count() == 3
+        assert await look.page.locator(".month-day .is-outage").count() == 3
         assert await look.sideways() <= 0
         assert await look.barriers() == []
 

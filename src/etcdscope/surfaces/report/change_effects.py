@@ -17,7 +17,7 @@ from etcdscope.surfaces.report.service_history import ServiceHistory
 from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
 from etcdscope.surfaces.view.charts import BY_ID
 
-Outcome = Literal["slower", "faster", "unchanged", "loads differ", "too little data"]
+ChangeOutcome = Literal["slower", "faster", "unchanged", "loads differ", "too little data"]
 
 # So much is compared on each side, unless another change is closer.
 COMPARED_SECONDS: Final = 7 * 86_400.0
@@ -57,7 +57,7 @@ class ChangeEffect(Struct, frozen=True, kw_only=True):
     until: float
     change: str
     changes_version: bool
-    outcome: Outcome
+    outcome: ChangeOutcome
     text: str
     hours: int = 0
     latencies: tuple[BeforeAndAfter, ...] = ()
@@ -180,7 +180,7 @@ def _medians(
     return tuple(found)
 
 
-def _judged(latencies: Sequence[BeforeAndAfter]) -> tuple[Outcome, str]:
+def _judged(latencies: Sequence[BeforeAndAfter]) -> tuple[ChangeOutcome, str]:
     slower = [one for one in latencies if _exceeds(one.after, one.before)]
     faster = [one for one in latencies if _exceeds(one.before, one.after)]
     said = "; ".join(

@@ -19,7 +19,7 @@ from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.report.allowance import Allowance
 from etcdscope.surfaces.report.availability import Availability, ServiceState
-from etcdscope.surfaces.report.change_effects import BeforeAndAfter, Outcome
+from etcdscope.surfaces.report.change_effects import BeforeAndAfter, ChangeOutcome
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.costs import greatest_costs
 from etcdscope.surfaces.report.history import ClusterHistory
@@ -65,7 +65,7 @@ class SetupChangeObject(Struct, frozen=True, kw_only=True):
     since: Moment
     until: Moment
     change: str
-    outcome: Outcome
+    outcome: ChangeOutcome
     text: str
     hours: int
     latencies: tuple[BeforeAndAfter, ...]

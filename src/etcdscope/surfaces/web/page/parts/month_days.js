@@ -36,14 +36,14 @@ function Day({ cluster, day, month }) {
   const content = html`${Object.keys(month.services).map((name) => html`<${DayBar} key=${name} figures=${day.services[name]} />`)}
     <span class="day-number tnum" aria-hidden="true">${number}</span>
     <span class="day-mark" aria-hidden="true">${changes.length > 0 && "▲"}</span>`;
-  if (!Object.keys(day.services).length) return html`<span class="day is-future">${content}<span class="unseen">${day.date} has not begun.</span></span>`;
+  if (!Object.keys(day.services).length) return html`<span class="month-day is-future">${content}<span class="unseen">${day.date} has not begun.</span></span>`;
   const lines = [
     ...Object.entries(day.services).map(([name, figures]) => [name, summary(figures)]),
     ...changes.map((one) => ["change", one.change]),
   ];
   /** @param {Event} event */
   const showTip = (event) => show(event.currentTarget, () => [[month.timezone, day.date], ...lines]);
-  return html`<a class="day" data-date=${day.date} href=${link(["c", cluster], { period: `${day.since}-${day.until}` })}
+  return html`<a class="month-day" data-date=${day.date} href=${link(["c", cluster], { period: `${day.since}-${day.until}` })}
     aria-label=${`${day.date}. ${lines.map((line) => line.join(": ")).join(". ")}.`}
     onMouseEnter=${showTip} onFocus=${showTip} onMouseLeave=${hide} onBlur=${hide} onClick=${hide}>${content}</a>`;
 }
