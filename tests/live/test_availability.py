@@ -103,3 +103,25 @@ async def test_the_month_has_each_outage_of_a_client_and_the_restart_of_the_agen
     counted = {one.labels["state"]: one.value for one in families["etcdscope_service_seconds"]}
     assert counted["unavailable"] == pytest.approx(sum(recorded[2:]), abs=0.01)
     assert counted["not_observed"] == pytest.approx(missed, abs=0.01)
+
+
+async def test_workers_give_the_month_and_the_target_of_each_cluster(tmp_path):
+    config = tmp_path / "etcdscope.toml"
+    async with Lab.start(LabSpec(members=1, network="loopback")) as lab:
+        config.write_text(
+            f"defaults.endpoints = ['{lab.members[0].client_url}']\n"
+            "clusters.a.availability-target = 99.9\nclusters.b.availability-target = 99.99\n"
+        )
+        flags = "--config", config, "--workers", "2", "--data-dir", tmp_path / "data"
+        async with configured(*flags) as agent, asyncio.timeout(120):
+            allowances = {}
+            while len(allowances) < 2:
+                await asyncio.sleep(1)
+                rows = (await agent.ask("/availability"))["clusters"]
+                allowances = {one["key"]: one["allowance"] for one in rows if one["allowance"]}
+            month = await agent.ask("/clusters/b/availability")
+            _, metrics, _ = await agent.get("/metrics")
+
+    assert {key: one["target"] for key, one in allowances.items()} == {"a": 0.999, "b": 0.9999}
+    assert month["allowance"]["target"] == 0.9999
+    assert 'etcdscope_availability_target_ratio{cluster="a"} 0.999\n' in metrics
