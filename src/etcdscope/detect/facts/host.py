@@ -2,6 +2,7 @@
 
 from etcdscope.detect.facts.agent_lag import STARVED_SHARE
 from etcdscope.model.finding import Evidence
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     AGENT_CPU,
     CGROUP_PRESSURE,
@@ -69,16 +70,10 @@ def _ratio(window: Window, member: str, part: Signal, whole: Signal) -> float | 
     return part_rate / whole_rate if whole_rate else NO_SAMPLES
 
 
-def _host_evidence(
-    name: str,
-    value: float,
-    member: str,
-    description: str,
-    *,
-    unit: str = "ratio",
-    limit: float | None = None,
+def _share_evidence(
+    name: str, share: float, member: str, says: str, limit: float | None = None
 ) -> Evidence:
-    return Evidence(name, value, unit, limit, CPUS.source, member, says=description)
+    return Evidence(name, round(share, 2), "ratio", limit, CPUS.source, member, says=says)
 
 
 def cpu_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
@@ -91,20 +86,13 @@ def cpu_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
             f", CPU limit {cpu_limit:.2g} cores" if cpu_limit else ""
         )
         evidence.append(
-            _host_evidence(
-                "cpu_throttled",
-                round(throttling, 2),
-                member,
-                description,
-                limit=HIGH_PRESSURE_RATIO,
-            )
+            _share_evidence("cpu_throttled", throttling, member, description, HIGH_PRESSURE_RATIO)
         )
     stolen, cpus = host_rate(window, member, CPU_STOLEN), window.number(member, CPUS) or 1.0
     if stolen and stolen / cpus > HIGH_STEAL_RATIO:
         description = "of CPU time stolen by other virtual machines"
-        ratio = round(stolen / cpus, 2)
         evidence.append(
-            _host_evidence("cpu_stolen", ratio, member, description, limit=HIGH_STEAL_RATIO)
+            _share_evidence("cpu_stolen", stolen / cpus, member, description, HIGH_STEAL_RATIO)
         )
     pressure = _pressure(window, member, "cpu", "for CPU")
     return (*evidence, *pressure, *agent_wait_evidence(window, member))
@@ -114,12 +102,9 @@ def agent_wait_evidence(window: Window, member: str, *, for_: bool = True) -> tu
     """Return the agent's own wait for the CPU of the member's host, if it is high."""
     if not (waited := round(agent_cpu_wait(window, member), 2)):
         return ()
-    source, description = CPUS.source, "of the time, on the same host"
-    return (
-        Evidence(
-            "agent_cpu_wait", waited, "ratio", STARVED_SHARE, source, member, for_, description
-        ),
-    )
+    description = "of the time, on the same host"
+    evidence = _share_evidence("agent_cpu_wait", waited, member, description, STARVED_SHARE)
+    return (replace(evidence, for_=for_),)
 
 
 def disk_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
@@ -129,11 +114,13 @@ def disk_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
     if latency := _ratio(window, member, DISK_WRITE_SECONDS, DISK_WRITES):
         description = f"average write latency of {name}"
         evidence.append(
-            _host_evidence("disk_await", round(latency, 4), member, description, unit="s")
+            Evidence(
+                "disk_await", round(latency, 4), "s", None, CPUS.source, member, says=description
+            )
         )
     if not isinstance(busy := host_rate(window, member, DISK_BUSY), Unknown):
         description = f"utilisation of {name}"
-        evidence.append(_host_evidence("disk_busy", round(min(busy, 1.0), 2), member, description))
+        evidence.append(_share_evidence("disk_busy", min(busy, 1.0), member, description))
     return (*evidence, *_pressure(window, member, "io", "for I/O"))
 
 
@@ -155,17 +142,8 @@ def _pressure(window: Window, member: str, resource: str, waited_for: str) -> tu
     for signal, scope in ((CGROUP_PRESSURE, "its cgroup"), (PRESSURE, "its host")):
         waited = host_rate(window, member, signal, resource)
         if waited and waited > HIGH_PRESSURE_RATIO:
-            name, ratio = f"{signal.name}_{resource}", round(min(waited, 1.0), 2)
+            name, ratio = f"{signal.name}_{resource}", min(waited, 1.0)
             description = f"of the time a task of {scope} waited {waited_for}"
-            return (
-                Evidence(
-                    name,
-                    ratio,
-                    "ratio",
-                    HIGH_PRESSURE_RATIO,
-                    signal.source,
-                    member,
-                    says=description,
-                ),
-            )
+            evidence = _share_evidence(name, ratio, member, description, HIGH_PRESSURE_RATIO)
+            return (replace(evidence, source=signal.source),)
     return ()
