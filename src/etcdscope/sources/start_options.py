@@ -56,12 +56,17 @@ class _V2Response(Struct):
 
 async def fetch_start_options(http: PageFetcher, url: str) -> StartOptions | None:
     """Return the options from /debug/vars, or None if the page is not served."""
+    argv = await fetch_command_line(http, url)
+    return _parse_options(argv, "/debug/vars") if argv else None
+
+
+async def fetch_command_line(http: PageFetcher, url: str) -> list[str]:
+    """Return the words from /debug/vars, which may hold secrets; none if it is not served."""
     try:
         response = await fetch_page(http, url, MAX_BYTES)
-        argv = msgspec.json.decode(response.body, type=_Vars).cmdline
+        return msgspec.json.decode(response.body, type=_Vars).cmdline
     except (EtcdError, ValueError, RecursionError):
-        return None
-    return _parse_options(argv, "/debug/vars") if argv else None
+        return []
 
 
 async def fetch_v2_keys(http: PageFetcher, url: str) -> tuple[str, ...]:
