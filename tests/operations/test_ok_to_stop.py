@@ -145,3 +145,14 @@ def test_a_plan_states_the_margin_that_a_cut_link_leaves():
 
     assert effect(cluster_of(5)).endswith("4 of 5, and the cluster tolerates 1 further failure.")
     assert effect(linked(CUT, 5)).endswith("4 of 5, and the cluster tolerates no further failure.")
+
+
+@pytest.mark.parametrize("strict", [False, True])
+def test_a_name_that_does_not_resolve_is_a_warning_and_no_refusal(strict):
+    cluster = replace(cluster_of(), unresolved_names=("m1.etcd.test",))
+
+    result = may_stop(cluster, cluster.members[1], strict=strict)
+
+    assert result.status.exit_code == 0
+    assert "cannot resolve m1.etcd.test" in result.plan.warnings[0]
+    assert "m2 may not come back" in result.summary

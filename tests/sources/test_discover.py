@@ -3,10 +3,13 @@
 from collections.abc import Mapping, Sequence
 
 import pytest
+from tests.detect.windows import Away, ago, look, refused, timing_out, window
 
 from etcdscope.model.cluster import Member
 from etcdscope.model.reading import Failure
-from etcdscope.sources.discover import choose_endpoints, normalise_url
+from etcdscope.model.records import replace
+from etcdscope.model.signal import ADVERTISED_STATE, PORT_STATE
+from etcdscope.sources.discover import choose_endpoints, choose_from_window, normalise_url
 
 M1 = Member("1", "m1", (), ("http://10.0.0.1:2379",))
 M2 = Member("2", "m2", (), ("http://10.0.0.2:2379",))
@@ -152,3 +155,31 @@ def test_dropping_a_given_endpoint_is_reported() -> None:
 )
 def test_urls_of_one_listener_are_equal(one: str, other: str) -> None:
     assert normalise_url(one) == normalise_url(other) == other
+
+
+FIRST, POLLED, OTHER = "http://m1:2379", "http://m2:2379", "http://m2-b:2379"
+UNTRUSTED = Away(Failure.TLS_UNTRUSTED, None)
+
+
+@pytest.mark.parametrize(
+    ("away", "port", "other", "tried", "chosen"),
+    [
+        pytest.param(None, "open", "open", (), POLLED, id="it works"),
+        pytest.param(refused(None), "refused", "open", (), OTHER, id="it never worked"),
+        pytest.param(timing_out(), "silent", "open", (OTHER,), OTHER, id="its path is cut"),
+        pytest.param(refused(), "refused", "refused", (), POLLED, id="the member is down"),
+        pytest.param(refused(), "refused", ago((9.0, "open")), (), POLLED, id="an old probe"),
+        pytest.param(timing_out(), "open", "open", (), POLLED, id="the member is frozen"),
+        pytest.param(UNTRUSTED, "open", "open", (), OTHER, id="the certificate is for the other"),
+        pytest.param(UNTRUSTED, "open", "open", (OTHER,), POLLED, id="it fits neither"),
+    ],
+)
+def test_another_url_is_polled_only_if_our_way_is_at_fault(away, port, other, tried, chosen):
+    m2 = {PORT_STATE: {"client": port}, ADVERTISED_STATE: {OTHER: other}}
+    seen = window({"m2": m2}, members="m1 m2", away={"m2": away}, targets=[look("ports", "m2")])
+    m1, listed = seen.members
+    seen = replace(seen, members=(m1, replace(listed, client_urls=(OTHER, POLLED))))
+
+    choice = choose_from_window(seen, [FIRST], (), [FIRST, POLLED], tried)
+
+    assert choice.endpoints == {FIRST: "m1", chosen: "m2"}

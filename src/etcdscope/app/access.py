@@ -27,6 +27,7 @@ from etcdscope.model.values.kubernetes import ETCD, StaticPod
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.listeners import ListenerSearch
 from etcdscope.sources.pages import PageFetcher, UrlLookup, UrlTemplates
+from etcdscope.sources.peer_names import look_up
 from etcdscope.sources.tcp_probe import probe_port
 from etcdscope.store.locations import EtcdLocations
 
@@ -57,6 +58,7 @@ class EtcdRoute(Struct, frozen=True):
 
     ``logs``: returns those of the members by endpoint, where they can be read. ``place``: how etcd
     runs on this machine, as in ``model/knowledge/place.py``. ``local``: what its files say.
+    ``resolver``: looks up the members' peer names, if it can be the members' own resolver.
     """
 
     access: Access
@@ -66,6 +68,7 @@ class EtcdRoute(Struct, frozen=True):
     logs: "Callable[[], Mapping[str, MemberLog]] | None" = None
     place: str = ""
     local: "DiscoveredEtcd | None" = None
+    resolver: Callable[[str], str] | None = None
 
     @property
     def http_urls(self) -> UrlLookup:
@@ -116,6 +119,13 @@ async def route_to(
 
     ``locations``: where it was before. Errors: KubernetesError, if nothing says where etcd is.
     """
+    route = await _find_route(settings, clock, stack, locations)
+    return route if route.through else replace(route, resolver=look_up)
+
+
+async def _find_route(
+    settings: Settings, clock: Clock, stack: AsyncExitStack, locations: EtcdLocations | None
+) -> EtcdRoute:
     if settings.kubernetes is None:
         route = await _of_this_node(settings.access, settings.override)
         if settings.override and not route.local:

@@ -23,7 +23,6 @@ from etcdscope.detect.facts.distance import fastest_response
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
 from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.detect.families.database.deletions import keys_deleted
-from etcdscope.detect.families.links.advertised import urls_to_probe
 from etcdscope.diagnose.step import State
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS, Clients
 from etcdscope.etcd.http import HttpClient
@@ -43,6 +42,7 @@ from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
 from etcdscope.sources.alarms import AlarmsSource
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
+from etcdscope.sources.discover import urls_to_probe
 from etcdscope.sources.hashes import (
     LARGE_HASH_TIMEOUT_SECONDS,
     MAX_SLEEP_SECONDS,
@@ -53,10 +53,12 @@ from etcdscope.sources.hashes import (
 )
 from etcdscope.sources.heartbeat import HeartbeatSource
 from etcdscope.sources.host import HostSource
+from etcdscope.sources.initial_members import MembersOrInitialSource
 from etcdscope.sources.liveness import LivenessSource
 from etcdscope.sources.members import MembersSource, member_profile
 from etcdscope.sources.metrics import MetricsSource
 from etcdscope.sources.pages import PageFetcher
+from etcdscope.sources.peer_names import PeerNamesSource
 from etcdscope.sources.ports import AdvertisedSource, PortsSource
 from etcdscope.sources.probe import ProbeSource
 from etcdscope.sources.raft_status import RaftStatusSource
@@ -161,6 +163,7 @@ async def open_engine(
             changed = quota_changes_source(direct, clock, lambda: engine.state)
         neighbours = _neighbours(route, lambda: engine.state, keeps_baseline=liveness)
         alarms = _alarms(route, clients, window, stack)
+        names = PeerNamesSource(window, route.resolver).when_needed if route.resolver else dict
 
         def count_when_needed() -> Mapping[str, Source]:
             if counted is None:
@@ -189,6 +192,7 @@ async def open_engine(
                 **changed(),
                 **alarms(),
                 **neighbours(),
+                **names(),
             },
             extra_time=_extra_time(route.access),
         )
@@ -223,7 +227,7 @@ async def open_sources(
     if route.through:
         return (*route.through.sources(clients, plain), *beside)
     http = route.page_fetcher(stack, lambda endpoint: window().endpoints.get(endpoint, ""))
-    members = _of_members(route, clients, http, window, in_fleet=in_fleet)
+    members = _of_members(route, clients, http, window, in_fleet=in_fleet, is_brief=not liveness)
     if not liveness:
         return (*members, *beside)
     held = LivenessSource(security, partial(_peer_url, window))
@@ -262,14 +266,19 @@ def _of_members(
     window: Callable[[], Window],
     *,
     in_fleet: bool,
+    is_brief: bool,
 ) -> tuple[Source, ...]:
-    """Return the sources of every member, in the order in which their first polls start."""
+    """Return the sources of every member, in the order in which their first polls start.
+
+    ``is_brief``: they serve one command, which stores nothing.
+    """
     access, pages, metrics = route.access, route.http_urls, route.metrics_urls
     peer = partial(_peer_url, window)
     extra = partial(_extra_time_of_probes, _extra_time(access), window)
+    lists = MembersSource(clients, extra)
     return (
         StatusSource(clients, lambda: raft_status_works(window())),
-        MembersSource(clients, extra),
+        MembersOrInitialSource(lists, http, pages, window) if is_brief else lists,
         RaftStatusSource(http, pages),
         MetricsSource(
             http, metrics, access.scrape_interval, in_fleet=in_fleet, own_calls=clients.counts

@@ -7,6 +7,7 @@ from math import isfinite
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach, peer_connections
 from etcdscope.detect.facts.round_trips import peer_rtt
+from etcdscope.detect.status.direct import is_freeze_proven
 from etcdscope.detect.status.members import status
 from etcdscope.diagnose.causes import ABSENT, CRASHED
 from etcdscope.model.cluster import Member, Role
@@ -50,6 +51,7 @@ def member_state(window: Window, member: Member) -> MemberState:
     commit = Measurements(window, member.id).quantile(BACKEND_COMMIT, 0.99, over=15.0)
     one = status(window, member.id)
     reachable = one.responds
+    only_silent = one.condition is Condition.FROZEN and not is_freeze_proven(window, member.id)
     term = number(RAFT_TERM)
     return MemberState(
         id=member.id,
@@ -72,7 +74,7 @@ def member_state(window: Window, member: Member) -> MemberState:
         peer_rtt=peer_rtt(window, leader(window), member.id),
         why_not="" if reachable else _unreachable_reason(window, member),
         seen_by_peers=one.indication is Indication.SEEN_BY_PEERS and not window.interval,
-        condition=one.condition.value,
+        condition=(Condition.SILENT if only_silent else one.condition).value,
         condition_since=one.since,
         serves=one.service.value,
         mark=window.roster()[member.id].mark,

@@ -53,6 +53,7 @@ from etcdscope.model.incident import (
     needing_attention,
 )
 from etcdscope.model.records import replace
+from etcdscope.model.signal import PASSWORD_WITHHELD
 from etcdscope.model.signal_kubernetes import APISERVER_ETCD_SECONDS
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Indication
@@ -176,6 +177,12 @@ def of_members(
     if all(is_out_of_reach(window, m.id) for m in missing):
         return _of_all_up(window, members, leader_id, margin, signs, incidents)
     failing = (m for m in failing_voters(window) if status(window, m).responds)
+    if all(window.string(m.id, PASSWORD_WITHHELD) for m in missing):
+        return Sentence(
+            f"etcdscope can read only {responding} of {len(window.members)} members. It sends no"
+            f" password to {window.labels(m.id for m in missing)}: add their URLs to --endpoints."
+            + _sentences(window, failing)
+        )
     return Sentence(
         f"{members}{_leader_clause(window, missing, leader_id, margin)}."
         f" {_explain_missing(window, incidents, missing)}." + _sentences(window, failing)

@@ -14,7 +14,7 @@ from etcdscope.model.status import Indication
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.vitals import VitalSign
 
-_UNANSWERED = (Indication.NO_RESPONSE, Indication.HEARD_BY_PEERS)
+_UNANSWERED = (Indication.NO_RESPONSE, Indication.HEARD_BY_PEERS, Indication.ONLY_PEER_PORT)
 
 
 def service_level(

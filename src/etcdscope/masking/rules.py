@@ -70,6 +70,7 @@ KEY_RULES: Final[Mapping[str, TextRule]] = {
     **dict.fromkeys(("grpc_service grpc_method", "grpc_service grpc_method grpc_code"), key),
     **dict.fromkeys(("group resource", "resource", "resource group"), key),
     **dict.fromkeys(("rank", "verb code"), texts.labels),
+    "host": address,
     "neighbour": opaque,
     **dict.fromkeys(("file", "flow_schema", "partner", "sink", "storage_cluster_id"), opaque),
 }
@@ -99,6 +100,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.MEMBER_LIST: None,
     signal.NEIGHBOURS_UNSEEN: prose,
     signal.PASSWORD_WITHHELD: prose,
+    signal.PEER_NAME_STATE: word,
     signal.PERSISTED: None,
     signal.PLACE: word,
     signal.PORT_STATE: word,

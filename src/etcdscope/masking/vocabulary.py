@@ -22,6 +22,7 @@ from etcdscope.model.signal import TABLE
 from etcdscope.model.signal_kubernetes import BACKUPS, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition
+from etcdscope.model.timeseries.peer_names import PEER_NAMES_ENDPOINT
 from etcdscope.model.values import deletion, logs
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT
 from etcdscope.model.values.keyspace import OTHER, REGISTRY_ENDPOINT
@@ -31,7 +32,7 @@ from etcdscope.sources.raft_status import KEPT_FLAGS, NOTED_FLAGS
 FIXED_ENDPOINTS: Final = frozenset({
     BACKUPS, CHANGES_ENDPOINT, DELAYED, deletion.DELETIONS_ENDPOINT, KUBERNETES, PARTIAL,
     BASELINE_ENDPOINT, REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT, WRITERS_ENDPOINT,
-    usage.LISTS_ENDPOINT,
+    usage.LISTS_ENDPOINT, PEER_NAMES_ENDPOINT,
 })  # fmt: skip
 # Flags whose value is a number, a duration or a switch.
 TUNING_FLAGS: Final = KEPT_FLAGS | {
@@ -103,7 +104,7 @@ _HOSTS: Final = """
     D I R S T Z t disk lists pod unit container program
 """
 _ETCDSCOPE: Final = """
-    client peer ours open silent unresolved present dropped gone newer same
+    client peer ours open silent resolved unresolved present dropped gone newer same
     cluster member link endpoint node apiserver namespace resource etcdscope kubernetes controller
     voters added removed index recovery removal threshold
 """

@@ -121,6 +121,7 @@ class ClusterState(Struct, frozen=True, kw_only=True):
     kubernetes: bool | None = None  # it stores the objects of a Kubernetes cluster
     links: FollowerLinks = FollowerLinks()
     data_agrees: bool | None = None  # the members' hashes are equal
+    unresolved_names: tuple[str, ...] = ()  # of peer URLs, by etcdscope's own resolver
     leader_may_move: bool = False  # the steps of another incident may run first, and move it
 
     @property

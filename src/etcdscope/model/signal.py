@@ -388,6 +388,7 @@ SNAPSHOT_SEND_FAILURES = _counter_15m(
     "snapshot_send_failures", "etcd_network_snapshot_send_failures", by="To"
 )
 ADVERTISED_STATE = declare(SourceName.ADVERTISED, WORD, "advertised_state", by="url", keep=620.0)
+PEER_NAME_STATE = declare(SourceName.PEER_NAMES, WORD, "peer_name_state", by="host")
 
 # --- host: /proc of this machine, or a node_exporter ---------------------------------------------
 _host = partial(declare, SourceName.HOST)

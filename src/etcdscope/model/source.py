@@ -45,6 +45,7 @@ class SourceName(StrEnum):
     CHANGES = "changes", "Watch.Watch", 1800.0
     SCOPES = "namespaces", "Watch.Watch", 1800.0
     NEIGHBOURS = "neighbours", "cAdvisor or the API servers", 20.0
+    PEER_NAMES = "peer-names", "etcdscope's resolver", 600.0
     PROMETHEUS = "prometheus", "Prometheus"
 
     SELF = "self", "etcdscope"
@@ -89,6 +90,7 @@ _AUXILIARY = frozenset(
         SourceName.CHANGES,
         SourceName.SCOPES,
         SourceName.NEIGHBOURS,
+        SourceName.PEER_NAMES,
         SourceName.PROMETHEUS,
     }
 )

@@ -49,6 +49,7 @@ class Indication(Enum):
     LOST_BY_PEERS = "it has no address to poll, and its peers have lost it"
     HEARD_BY_PEERS = "it does not respond, but its peers still hear it"
     SEEN_BY_PEERS = "nobody polls it, but its peers hear it"
+    ONLY_PEER_PORT = "its peer port is open, but its client URL has never worked"
     NO_RESPONSE = "it does not respond"
     REMOVED = "it has been removed from the cluster"
     NOT_ASKED = "no poll of it has ended"

@@ -16,6 +16,7 @@ class PolledEndpoints:
     def __init__(self, given: Sequence[str]) -> None:
         self.notices: tuple[str, ...] = ()
         self._given = given
+        self._chosen: Collection[str] = ()
         self._proxy_notices: dict[str, str] = {}  # by endpoint
         self._stopped_at: dict[str, float] = {}  # by endpoint
 
@@ -24,7 +25,10 @@ class PolledEndpoints:
         dropped = [e for e in self._given if self._stopped_at.get(e, 0.0) > recently]
         self._proxy_notices |= proxy_notices(window)
         direct = [e for e in self._given if normalise_url(e) not in self._proxy_notices]
-        choice = choose_from_window(window, direct or self._given, dropped)
+        choice = choose_from_window(
+            window, direct or self._given, dropped, self._chosen, tried=self._stopped_at
+        )
+        self._chosen = choice.endpoints
         self.notices = (*choice.notices, *(self._proxy_notices.values() if direct else ()))
         return choice.endpoints
 

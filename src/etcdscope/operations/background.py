@@ -26,6 +26,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_IN_USE_BYTES, FS_FREE, HASHED, VERSION
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.peer_names import unresolved_peer_names
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import after_fix
@@ -47,6 +48,7 @@ class Background(Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
     links: FollowerLinks = FollowerLinks()
     data_agrees: bool | None = None
+    unresolved_names: tuple[str, ...] = ()
 
     def added_to(self, cluster: ClusterState) -> ClusterState:
         return replace(
@@ -55,6 +57,7 @@ class Background(Struct, frozen=True, kw_only=True):
             live_bytes=live_bytes(self.keyspace) if self.keyspace else None,
             links=self.links,
             data_agrees=self.data_agrees,
+            unresolved_names=self.unresolved_names,
         )
 
     def without_failed_voters(self, cluster: ClusterState) -> ClusterState:
@@ -127,6 +130,7 @@ def background_of(state: State) -> Background:
         platform=detect_platform(state.window),
         doubt=verdict.sentence if verdict and verdict.level is Level.UNKNOWN else "",
         data_agrees=observed.data_agrees,
+        unresolved_names=tuple(unresolved_peer_names(state.window)),
     )
 
 

@@ -119,6 +119,11 @@ def _unseen_links(cluster: ClusterState, member: MemberFacts) -> str:
 
 
 def _unchecked(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
+    if cluster.unresolved_names:
+        yield (
+            f"etcdscope cannot resolve {join_with_and(cluster.unresolved_names)}. If the members"
+            f" cannot either, {member.label} may not come back: try getent hosts on their hosts."
+        )
     if cluster.data_agrees is None:
         yield "Could not compare the members' data."
     if not member.up:

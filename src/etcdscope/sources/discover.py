@@ -1,7 +1,7 @@
 """Chooses an endpoint for each member."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 
 from msgspec import Struct
@@ -9,14 +9,20 @@ from msgspec import Struct
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.cluster import Member
 from etcdscope.model.reading import Failure
+from etcdscope.model.signal import ADVERTISED_STATE, PORT_STATE
 from etcdscope.model.source import SourceName
-from etcdscope.model.text.addresses import host_of, is_loopback, is_unspecified
+from etcdscope.model.text.addresses import host_of, is_local, is_loopback, is_unspecified
 from etcdscope.model.timeseries.window import Window
 from etcdscope.net.endpoint import parse_endpoint
 
 _SHARED_LOOPBACK = (
     "Several members advertise the same loopback URL. To see all of them, run etcdscope on each"
     " host, or name their endpoints with --endpoints."
+)
+# At an open port, these failures may be due to the URL: a certificate that lacks its host, the
+# wrong scheme, or a proxy.
+_WRONG_LISTENER = frozenset(
+    {Failure.TLS_UNTRUSTED, Failure.TLS_MISMATCH, Failure.NOT_ETCD, Failure.CLOSED}
 )
 
 
@@ -51,11 +57,16 @@ def proxy_notices(window: Window) -> dict[str, str]:
 
 
 def choose_from_window(
-    window: Window, configured: Sequence[str], dropped: Sequence[str]
+    window: Window,
+    configured: Sequence[str],
+    dropped: Sequence[str],
+    polled: Collection[str] = (),
+    tried: Collection[str] = (),
 ) -> EndpointChoice:
     """Choose endpoints based on the poll results in the window.
 
-    ``dropped`` lists the configured URLs that the agent recently stopped polling.
+    ``dropped`` lists the configured URLs that the agent recently stopped polling. ``polled``
+    has the URLs of the last choice, and ``tried`` all that it has ever stopped polling.
     """
     status = {
         url: target
@@ -76,7 +87,8 @@ def choose_from_window(
     members = window.members or tuple(
         Member(m.id, m.name, m.peer_urls, m.client_urls) for m in window.persisted.members
     )
-    choice = choose_endpoints(configured, members, duplicates | id_by_url, failed)
+    preferred = {_working_url(window, url, tried) for url in polled}
+    choice = choose_endpoints(configured, members, duplicates | id_by_url, failed, preferred)
     unknown = (
         f"{url} belongs to no known member: {status[url].detail}"
         for url, member in choice.endpoints.items()
@@ -85,16 +97,60 @@ def choose_from_window(
     return EndpointChoice(choice.endpoints, (*choice.notices, *unknown))
 
 
+def urls_to_probe(window: Window, endpoint: str) -> tuple[str, ...]:
+    """Return the member's other advertised client URLs, which etcdscope does not poll."""
+    member = window.member(window.endpoints.get(endpoint, ""))
+    if member is None:
+        return ()
+    polled = {normalise_url(t.endpoint) for t in window.targets.values() if t.member == member.id}
+    # Loopback leads to the member only if etcdscope has found it at such an advertised URL.
+    is_here = is_local(endpoint) and endpoint in map(normalise_url, member.client_urls)
+    return tuple(
+        url
+        for url in member.client_urls
+        if normalise_url(url) not in polled
+        and (not is_local(url) or (is_here and is_loopback(host_of(url))))
+    )
+
+
+def _working_url(window: Window, url: str, tried: Collection[str]) -> str:
+    """Return the URL, or another one of its member if only this way to the member is broken.
+
+    A member that is down or frozen keeps its URL: a change discards what its polls have shown.
+    """
+    member = window.member(window.endpoints.get(url, ""))
+    poll = window.targets.get((SourceName.STATUS, url))
+    if member is None or (poll and poll.failure is None):
+        return url
+    failing_since = poll.since if poll and poll.last_ok else 0.0
+    others = [other for other in _open_urls(window, member, failing_since) if other != url]
+    port = window.columns(member.id, PORT_STATE, "client").newest.value
+    if (SourceName.PORTS, url) in window.targets and port != "open":
+        return next(iter(others), url)
+    # The port is open. Each other URL gets one try, since all may fail in the same way.
+    leads_astray = poll is not None and poll.last_ok is None and poll.failure in _WRONG_LISTENER
+    return next((other for other in others if leads_astray and other not in tried), url)
+
+
+def _open_urls(window: Window, member: Member, since: float) -> Iterator[str]:
+    """Yield the advertised URLs whose last probe came after ``since``, and found the port open."""
+    for url in member.client_urls:
+        probe = window.columns(member.id, ADVERTISED_STATE, url).newest
+        if probe.value == "open" and probe.at > since:
+            yield normalise_url(url)
+
+
 def choose_endpoints(
     configured: Sequence[str],
     members: Sequence[Member],
     id_by_url: Mapping[str, str],
     failed: Mapping[str, Failure],
+    preferred: Collection[str] = (),
 ) -> EndpointChoice:
     """Choose one URL for each member, preferring configured endpoints to advertised URLs.
 
     ``id_by_url`` maps each URL to the hex id of the member that responded there. ``failed`` has the
-    URLs whose last poll failed.
+    URLs whose last poll failed. Of a member's own URLs, one in ``preferred`` is chosen even then.
     """
     id_by_url = {normalise_url(url): member for url, member in id_by_url.items()}
     failing = {normalise_url(url) for url in failed}
@@ -103,8 +159,9 @@ def choose_endpoints(
     schemes = {url.partition(":")[0] for url in chosen}
     shared = shared_urls(members)
 
-    def rank(url: str) -> tuple[bool, bool, bool]:
-        return url in shared, url in failing, url.partition(":")[0] not in schemes
+    def rank(url: str) -> tuple[bool, ...]:
+        has_other_scheme = url.partition(":")[0] not in schemes
+        return url in shared, url not in preferred, url in failing, has_other_scheme
 
     for member in members:
         if member.id in chosen.values() or not member.started:

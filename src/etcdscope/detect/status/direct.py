@@ -2,6 +2,7 @@
 
 from etcdscope.detect.facts.cpu import is_cpu_overloaded
 from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.host import state_evidence
 from etcdscope.detect.facts.leader import (
     leader,
     leader_reported_by,
@@ -9,6 +10,7 @@ from etcdscope.detect.facts.leader import (
     stays_leaderless,
 )
 from etcdscope.detect.facts.liveness import (
+    RESPONSE_IN_FLIGHT_SECONDS,
     SILENCE_THRESHOLD_SECONDS,
     PortState,
     accepts_connections,
@@ -39,7 +41,7 @@ from etcdscope.detect.facts.shutdown import graceful_shutdown_age, may_be_draini
 from etcdscope.detect.facts.sources import rejects_polls
 from etcdscope.detect.status import pods
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure
-from etcdscope.model.signal import LINEARIZABLE_OK, PORT_STATE, RAFT_LEAD
+from etcdscope.model.signal import ACTIVE_PEERS, DISCONNECT, LINEARIZABLE_OK, PORT_STATE, RAFT_LEAD
 from etcdscope.model.source import FAST_POLL_SOURCES
 from etcdscope.model.status import Indication, Sighting
 from etcdscope.model.timeseries.window import Window
@@ -165,8 +167,10 @@ def _of_refusing(window: Window, member: str) -> Sighting:
     probe = window.last(member, PORT_STATE, "peer")
     if probe is None or probe.at < since or probe.value != PortState.OPEN.value:
         return Sighting(Indication.REFUSES)
-    drains = may_be_draining(window, member)
-    return Sighting(Indication.CLIENT_PORT_CLOSED if drains else Indication.NO_RESPONSE)
+    closed = (
+        Indication.CLIENT_PORT_CLOSED if may_be_draining(window, member) else Indication.NO_RESPONSE
+    )
+    return Sighting(closed if window.last_response_at(member) else Indication.ONLY_PEER_PORT)
 
 
 # --- a member that is silent ---------------------------------------------------------------------
@@ -207,6 +211,26 @@ def _is_frozen(window: Window, member: str) -> bool:
         and not _just_reconnected(window, member)
         and not pods.relay_may_hang(window, member)
     )
+
+
+def is_freeze_proven(window: Window, member: str) -> bool:
+    """Return whether anything besides an open, silent port shows that the member is frozen.
+
+    A member that starts without its peers has such a port too, but it has closed its connections.
+    One without free descriptors still sends on those that it has.
+    """
+    responded_at = window.last_response_at(member)
+    disconnected_at = window.columns(member, DISCONNECT).newest.at
+    if responded_at and disconnected_at < responded_at - RESPONSE_IN_FLIGHT_SECONDS:
+        return True
+    return bool(state_evidence(window, member) or idle_streams(window, member))
+
+
+def idle_streams(window: Window, member: str) -> list[str]:
+    """Return the peers whose streams to the member are open, while nothing from it arrives."""
+    peers = peer_reachability(window, member, failed_by(window, member))
+    still_open = [peer for peer in peers.lost if window.number(peer, ACTIVE_PEERS, member) == 1]
+    return [] if peers.reached else still_open
 
 
 def _timed_out(window: Window, member: str) -> bool:

@@ -3,8 +3,9 @@
 from collections.abc import Iterable
 from typing import Final
 
+from etcdscope.detect.status.direct import is_freeze_proven
 from etcdscope.detect.status.members import status
-from etcdscope.model.status import Condition, Indication, MemberStatus, Service
+from etcdscope.model.status import Condition, Indication, Service
 from etcdscope.model.timeseries.window import Window
 
 NO_MEMBER_SERVES: Final = "No member completes requests"
@@ -25,13 +26,17 @@ _PREDICATES: Final = {
     Condition.FROZEN: ("is frozen", "are frozen"),
     Condition.DOWN: ("is down", "are down"),
 }
+_BY_INDICATION: Final = {
+    Indication.HEARS_NOBODY: ("is cut off from its peers", "are cut off from each other"),
+    Indication.LOST_BY_PEERS: ("is down or cut off", "are down or cut off"),
+}
 
 
 def describe(window: Window, members: Iterable[str]) -> list[str]:
     """Return clauses such as "m1 and m2 are frozen", for members that fail their clients."""
     alike: dict[tuple[str, str], list[str]] = {}
     for member in sorted(members, key=window.label):
-        alike.setdefault(_predicate(status(window, member)), []).append(member)
+        alike.setdefault(_predicate(window, member), []).append(member)
     return [f"{window.labels(ids)} {forms[len(ids) > 1]}" for forms, ids in alike.items()]
 
 
@@ -39,11 +44,12 @@ def describe_condition(name: str, condition: Condition) -> str:
     return f"{name} {_PREDICATES[condition][0]}"
 
 
-def _predicate(one: MemberStatus) -> tuple[str, str]:
-    if one.indication is Indication.HEARS_NOBODY:
-        return "is cut off from its peers", "are cut off from each other"
-    if one.indication is Indication.LOST_BY_PEERS:
-        return "is down or cut off", "are down or cut off"
+def _predicate(window: Window, member: str) -> tuple[str, str]:
+    one = status(window, member)
+    if one.condition is Condition.FROZEN and not is_freeze_proven(window, member):
+        return "does not answer", "do not answer"
+    if one.indication in _BY_INDICATION:
+        return _BY_INDICATION[one.indication]
     if one.condition is Condition.ISOLATED and one.stale:
         return "was cut off, and has no leader", "were cut off, and have no leader"
     if one.condition in _PREDICATES:

@@ -26,6 +26,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     # Members
     "member-down": (Effect.FEWER_MEMBERS, "{subject} is down"),
     "member-frozen": (Effect.FEWER_MEMBERS, "{subject} is frozen"),
+    "member-frozen/unproven": (Effect.FEWER_MEMBERS, "{subject} does not answer"),
     "member-isolated": (Effect.FEWER_MEMBERS, "{subject} is cut off from the others"),
     "member-unreachable": (Effect.UNNOTICED, "{subject} does not answer the monitor"),
     "member-restarting": (Effect.MAY_LOSE_MEMBER, "{subject} is restarting again and again"),
@@ -110,6 +111,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
         Effect.MAY_LOSE_MEMBER,
         "{subject} cannot resolve the name of another member",
     ),
+    "peer-name-unresolvable/lead": (Effect.AT_RISK, "the monitor cannot resolve a peer's name"),
     # Disks
     "wal-fsync-slow": (Effect.SLOW, "the disk of {subject} is slow"),
     "backend-commit-slow": (Effect.SLOW, "the database disk of {subject} is slow"),

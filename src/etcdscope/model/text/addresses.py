@@ -52,6 +52,7 @@ def sockets(urls: Iterable[str], own_host: str = "") -> frozenset[Socket]:
     return frozenset((host, port) for host, port in resolved if host and port)
 
 
+@lru_cache(maxsize=4096)
 def is_address(host: str) -> bool:
     """Return whether the host is an IP address and not a name."""
     try:

@@ -5,6 +5,8 @@ from tests.detect.logs import heard, said
 from tests.detect.windows import found, window
 
 from etcdscope.detect.families.links.peers import member_removed_running, peer_name_unresolvable
+from etcdscope.model.signal import PEER_NAME_STATE
+from etcdscope.model.timeseries.peer_names import PEER_NAMES_ENDPOINT
 from etcdscope.model.values.logs import (
     PEER_NAME_UNRESOLVED,
     PEER_WAS_REMOVED,
@@ -75,3 +77,18 @@ def test_removed_member_still_restarts(
     seen = heard(window(), by_writer)
 
     assert found(member_removed_running, seen) == [("gone", severity) for severity in severities]
+
+
+@pytest.mark.parametrize(
+    ("states", "lead"),
+    [
+        ({"m1": "resolved", "m2": "resolved"}, []),
+        ({"m1": "resolved", "m2": "unresolved"}, [("m2", "info")]),
+        ({"m1": "silent", "m2": "unresolved"}, [("cluster", "info")]),
+        ({"a-former-member": "unresolved"}, []),
+    ],
+)
+def test_a_name_that_only_etcdscope_has_looked_up_is_a_note(states, lead):
+    seen = window({PEER_NAMES_ENDPOINT: {PEER_NAME_STATE: states}})
+
+    assert found(peer_name_unresolvable, seen) == lead

@@ -19,11 +19,14 @@ from tests.detect.windows import Signals, ago, found, look, refused, timing_out,
 from etcdscope.detect.families.members.member import member_down, member_frozen
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
+    ACTIVE_PEERS,
     CONNECT_SECONDS,
     DISCONNECT,
     LOOP_LAG,
+    PEER_RECEIVED_BYTES,
     POD_POLL_INTERVAL,
     PORT_STATE,
+    PROC_STATE,
     STATUS_SECONDS,
 )
 from etcdscope.model.timeseries.window import Window
@@ -205,3 +208,33 @@ def test_a_pod_that_is_down_at_the_first_look_may_be_restarting(last_answer, may
     steps = member_down.runbook_variants.get(down.variant, member_down.runbook)
     assert ("a restart may be under way" in down.summary) is may_restart
     assert ("check again in a minute" in steps[0].say) is may_restart
+
+
+def streams(*received: float) -> Signals:
+    return {ACTIVE_PEERS: {"m2": 1.0}, PEER_RECEIVED_BYTES: {"m2": [*received]}}
+
+
+@pytest.mark.parametrize(
+    ("silent_for", "m2", "m1", "proven"),
+    [
+        pytest.param(5.0, {}, {}, True, id="its answers stopped"),
+        pytest.param(5.0, {DISCONNECT: ago((4.8, 0.0))}, {}, False, id="it has restarted since"),
+        pytest.param(5.0, {DISCONNECT: ago((60.0, 0.0))}, {}, True, id="it restarted earlier"),
+        pytest.param(None, {}, {}, False, id="it never answered"),
+        pytest.param(None, {PROC_STATE: "T"}, {}, True, id="its process is stopped"),
+        pytest.param(None, {}, streams(7, 7, 7, 7), True, id="nothing arrives on an open stream"),
+        pytest.param(None, {}, streams(7, 8, 9, 10), False, id="it still sends"),
+        pytest.param(None, {}, LOST_M2, False, id="its streams are closed"),
+    ],
+)
+def test_an_open_but_silent_port_is_called_frozen_only_with_evidence(silent_for, m2, m1, proven):
+    seen = window(
+        {"m1": LEADS | m1, "m2": OPEN | m2, "m3": FOLLOWS}, away={"m2": timing_out(silent_for)}
+    )
+
+    [finding] = member_frozen(seen)
+    steps = member_frozen.runbook_variants.get(finding.variant, member_frozen.runbook)
+
+    assert finding.summary.startswith("m2 is frozen" if proven else "m2 does not answer")
+    assert any("kill -CONT" in step.run for step in steps) == proven
+    assert steps[0].run.startswith("ps" if proven else "journalctl")

@@ -26,17 +26,6 @@ _OPEN, _LOOPBACK = "open", "loopback"
 _MISCONFIGURED_STATES = frozenset({"refused", _LOOPBACK})
 
 
-def urls_to_probe(window: Window, endpoint: str) -> tuple[str, ...]:
-    """Return the member's other advertised client URLs, which etcdscope does not poll."""
-    member = window.member(window.endpoints.get(endpoint, ""))
-    if member is None:
-        return ()
-    polled = _polled_urls(window, member.id)
-    return tuple(
-        url for url in member.client_urls if _normalize_url(url) not in polled and not is_local(url)
-    )
-
-
 @detector(
     "advertised-url-unreachable",
     needs=(),

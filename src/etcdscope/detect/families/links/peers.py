@@ -1,17 +1,22 @@
 """Detects peer host names that do not resolve, and removed members that keep restarting."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from etcdscope.detect.causality import on_member_or_its_links
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.member_lists import reported_member_lists, was_listed
 from etcdscope.detect.facts.starts import failed_starts
-from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
+from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import LOG_EVENT
+from etcdscope.model.signal import LOG_EVENT, PEER_NAME_STATE
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.peer_names import (
+    describe_unresolved,
+    peer_names,
+    unresolved_peer_names,
+)
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import (
     PEER_NAME_UNRESOLVED,
@@ -44,7 +49,7 @@ MIN_FAILED_STARTS = 3
     kubernetes="no membership changes",
     impact="After the next restart or network failure, the members may be unable to reconnect.",
     runbook=(
-        Step("Check name resolution on that host.", "getent hosts {peer_host}"),
+        Step("Check name resolution on each member's host.", "getent hosts {peer_host}"),
         Step(
             "Correct the DNS record or the resolver, or use an IP address as peer URL."
             " If the member is a learner, replace it: an update can leave it without a vote.",
@@ -55,8 +60,9 @@ MIN_FAILED_STARTS = 3
 def peer_name_unresolvable(window: Window, limits: Limits) -> Iterator[Finding]:
     """The host name in a member's peer URL does not resolve.
 
-    Signal:  at least two failed lookups of the name, the last one recent.
-    Source:  the members' logs: etcd retries every few seconds.
+    Signal:  at least two failed lookups of the name, the last one recent. If only etcdscope's own
+             lookup fails, it is a note, because the members may have another resolver.
+    Source:  the members' logs: etcd retries every few seconds. etcdscope's resolver.
     Means:   A DNS record is missing or renamed, or a resolver is down. If only one member fails, it
              is the resolver of that host; if several do, it is the name.
     Next:    Run getent hosts on the failing host.
@@ -75,9 +81,10 @@ def peer_name_unresolvable(window: Window, limits: Limits) -> Iterator[Finding]:
                 and elapsed_seconds >= MIN_DNS_FAILURE_SECONDS
             ):
                 peer = next((event.peer for event in host_events if event.peer), "")
-                failing.setdefault((host, peer or _member_with_peer_host(window, host)), {})[
-                    log_source
-                ] = host_events[-1]
+                peer = peer or peer_names(window).get(host.lower(), "")
+                failing.setdefault((host, peer), {})[log_source] = host_events[-1]
+    if not failing and (own := unresolved_peer_names(window)):
+        yield _lead(window, own)
     for (host, peer), events_by_source in failing.items():
         log_sources = sorted(events_by_source)
         names = join_with_and(
@@ -96,6 +103,23 @@ def peer_name_unresolvable(window: Window, limits: Limits) -> Iterator[Finding]:
             next_test="Run getent hosts on each member's host: if only one fails, its resolver is"
             " at fault.",
         )
+
+
+def _lead(window: Window, member_by_host: Mapping[str, str]) -> Finding:
+    first, *others = set(member_by_host.values())
+    return Finding(
+        CLUSTER if others else Subject.member(first),
+        Severity.INFO,
+        f"{describe_unresolved(window)}; if the members cannot either, they cannot reconnect",
+        tuple(
+            window.evidence(member, PEER_NAME_STATE, "no address", says=host)
+            for host, member in member_by_host.items()
+        ),
+        confidence=0.5,
+        next_test="Run getent hosts on a member's host: if that works, only etcdscope is affected.",
+        latent=True,
+        variant="lead",
+    )
 
 
 @detector(
@@ -178,10 +202,3 @@ def _removed_member_name(window: Window, removed: str) -> str:
         if m.id == removed
     )
     return next(names, logs.writer_label(window, removed))
-
-
-def _member_with_peer_host(window: Window, host: str) -> str:
-    """Return the ID of the member that has ``host`` in a peer URL, or an empty string."""
-    return next(
-        (m.id for m in window.members if any(f"//{host}:" in url for url in m.peer_urls)), ""
-    )

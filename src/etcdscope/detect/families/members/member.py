@@ -38,7 +38,7 @@ from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, shutdown_log_pending
 from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.detect.observed import observed
-from etcdscope.detect.status.direct import refusing_since
+from etcdscope.detect.status.direct import idle_streams, is_freeze_proven, refusing_since
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.pods import local_apiserver_polls
 from etcdscope.detect.status.voters import voters
@@ -49,6 +49,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, alternative, remedy, start
 from etcdscope.model.signal import (
+    ACTIVE_PEERS,
     MEMBER_LIST,
     OOM_KILLS,
     PEER_RECEIVED_BYTES,
@@ -59,6 +60,7 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Indication
 from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.peer_names import describe_unresolved
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import SELF_REMOVED
 
@@ -70,7 +72,7 @@ STARTUP_SPREAD_SECONDS = 2.0
 # The kubelet takes about this long to replace a static pod.
 POD_RESTART_SECONDS = 60.0
 
-HOST_SILENT, _MAY_BE_RESTARTING = "host-silent", "may-be-restarting"
+HOST_SILENT, _MAY_BE_RESTARTING, _UNPROVEN = "host-silent", "may-be-restarting", "unproven"
 _CHECK_HOST = Step(
     "Check the power and the network of the host of {member} from outside, such as in the console"
     " of its cloud or hypervisor."
@@ -85,6 +87,14 @@ _START_AGAIN = (
 _START_ONCE_BACK = (
     replace(_START_AGAIN[0], say="Once its host answers again, find out why etcd stopped."),
     _START_AGAIN[1],
+)
+_READ_LOG = Step(
+    "Read its log. It may be starting without reaching its peers, or be out of file descriptors.",
+    "journalctl -u etcd -n 200 | etcdscope explain   # on the host of {member}",
+)
+_CHECK_PROCESS = Step(
+    "Check whether the process is stopped (state T) or stuck (state D).",
+    "ps -o pid,stat,wchan:20,etime,cmd -C etcd   # on the host of {member}",
 )
 _DATA_LOST = "Only if its disk is lost or its data is gone, replace the member:"
 _MACHINE_LOST = "Only if its machine is lost, replace the member:"
@@ -157,12 +167,13 @@ def _lost_by_peers(window: Window, member: str) -> Iterator[Finding]:
 
 
 def _starting(window: Window, member: str) -> Iterator[Finding]:
-    silent_seconds = seconds_since_response(window, member)
+    seconds = seconds_since_response(window, member)
+    how_long = "yet" if seconds is None else f"for {seconds:.0f} s"
+    silent = f"its port is open, but it has not answered {how_long}"
     yield Finding(
         Subject.member(member),
         loss_severity(window),
-        f"{window.label(member)} is starting: its port is open, but it has not answered"
-        + (f" for {silent_seconds:.0f} s" if silent_seconds is not None else " yet"),
+        _with_names(window, f"{window.label(member)} is starting: {silent}"),
         (port_evidence(window, member, "etcd opens its port before it replays its WAL"),),
         ruled_out=(RuledOut("member-frozen", "its port was closed since its last answer"),),
         confidence=0.9,
@@ -332,16 +343,14 @@ _WORDINGS: Final = {
     impact="If clients use this member, their requests hang.",
     impact_if={"it leads": "Writes can stop until another member is elected."},
     runbook=(
-        Step(
-            "Check whether the process is stopped (state T) or stuck (state D).",
-            "ps -o pid,stat,wchan:20,etime,cmd -C etcd   # on the host of {member}",
-        ),
+        _CHECK_PROCESS,
         start(
             "Resume it (SIGCONT), or kill it so that clients reconnect.",
             "kill -CONT $(pidof etcd)   # on the host of {member}",
         ),
         Step("On a virtual machine: exclude it from live migration and snapshots."),
     ),
+    runbook_variants={_UNPROVEN: (_READ_LOG, _CHECK_PROCESS)},
 )
 def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's process exists but does nothing: stopped, paused with its machine, or stuck.
@@ -351,6 +360,9 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  the last answer of every source; TCP probe.
     Means:   The member neither votes nor acknowledges entries. Its peers notice after 1 s (the
              leader) to 5 s.
+    Not:     certain without evidence: answers that etcdscope saw stop without a restart, the
+             process state, or peers' streams that stay open while nothing arrives. The member then
+             "does not answer". It may be starting without its peers, or lack file descriptors.
     """
     for member in window.members:
         view = observed(window, member.id)
@@ -364,6 +376,9 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
             if view.host_is_silent:
                 says = "it accepted connections after its last answer"
                 yield still_frozen(window, member.id, port_evidence(window, member.id, says))
+            continue
+        if not is_freeze_proven(window, member.id):
+            yield _only_silent(window, member.id)
             continue
         slow = _was_slow(window, member.id)
         state = state_evidence(window, member.id)
@@ -389,6 +404,11 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
                 if others
                 else None,
                 *state,
+                *(
+                    window.evidence(peer, ACTIVE_PEERS, 1.0, says="open stream, nothing arrives")
+                    for peer in idle_streams(window, member.id)
+                    if window.last_response_at(member.id) is None
+                ),
             ),
             ruled_out=without_none(
                 RuledOut("member-down", "its port accepts connections"),
@@ -401,7 +421,30 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
+def _only_silent(window: Window, member: str) -> Finding:
+    return Finding(
+        Subject.member(member),
+        loss_severity(window),
+        _with_names(window, f"{frozen_summary(window, member)}, although its port is open"),
+        (port_evidence(window, member, "the kernel accepts connections, etcd is silent"),),
+        confidence=0.5,
+        alternatives=(
+            Alternative("member-down", 0.3, "it may be starting, and not reach its peers"),
+            Alternative("file-descriptors-exhausted", 0.2, "it would accept no new client"),
+        ),
+        aftermath=_lacks_responsive_quorum(window),
+        variant=_UNPROVEN,
+    )
+
+
+def _with_names(window: Window, summary: str) -> str:
+    """A member that cannot resolve its peers never finishes its start."""
+    return "; ".join(filter(None, (summary, describe_unresolved(window))))
+
+
 def frozen_summary(window: Window, member: str) -> str:
+    if not is_freeze_proven(window, member):
+        return f"{window.label(member)} does not answer"
     responded_at = window.last_response_at(member)
     how_long = f" for {elapsed(window.now - responded_at)}" if responded_at else ""
     return f"{window.label(member)} is frozen: no answer{how_long}"
@@ -418,6 +461,7 @@ def still_frozen(window: Window, member: str, evidence: Evidence) -> Finding:
         alternatives=(Alternative("member-down", 0.25, "its host may have failed since"),),
         caveat="its port is now silent too: its listen queue is full, or its host is down",
         aftermath=_lacks_responsive_quorum(window),
+        variant="" if is_freeze_proven(window, member) else _UNPROVEN,
     )
 
 
