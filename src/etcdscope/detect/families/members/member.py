@@ -350,7 +350,9 @@ _WORDINGS: Final = {
         ),
         Step("On a virtual machine: exclude it from live migration and snapshots."),
     ),
-    runbook_variants={_UNPROVEN: (_READ_LOG, _CHECK_PROCESS)},
+    runbook_variants={
+        _UNPROVEN: (_READ_LOG, _CHECK_PROCESS, Step("On that host, etcdscope check can tell more."))
+    },
 )
 def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's process exists but does nothing: stopped, paused with its machine, or stuck.
