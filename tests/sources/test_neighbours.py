@@ -37,7 +37,7 @@ class Machine:
 
     def process(self, pid, name, *, cgroup=SESSION, written=0, mib=1, **stat):
         pages = mib * MIB // os.sysconf("SC_PAGE_SIZE")
-        fields = ["R", stat.get("parent", 1), *[0] * 40]
+        fields = [stat.get("state", "R"), stat.get("parent", 1), *[0] * 40]
         fields[9], fields[11], fields[13] = (stat.get(n, 0) for n in ("faults", "ticks", "reaped"))
         fields[19], fields[21], fields[36] = stat.get("started", 1), pages, stat.get("core", 1)
         for directory in (f"proc/{pid}", f"proc/{pid}/task/{pid}"):
@@ -91,6 +91,16 @@ def test_nobody_is_listed_unless_the_cores_are_busy_and_etcd_waits(machine, idle
     for at in (0, 2, 4):
         machine.process(21, "indexer", ticks=100 * at)
         assert machine.poll(at, idle=idle * at, waited=waited * at) == {}
+
+
+@pytest.mark.parametrize(("state", "stalls"), [("R", 1.0), ("S", None)])
+def test_a_wait_for_a_core_counts_before_it_has_ended(machine, state, stalls):
+    for at in (0, 2):
+        machine.process(ETCD, "etcd", state=state)
+        machine.process(21, "cc1", ticks=100 * at)
+        uses = machine.poll(at, waited=5.0)
+
+    assert (uses["cpu"].stalls if uses else None) == stalls
 
 
 def test_a_child_that_exits_counts_once(machine):

@@ -6,6 +6,7 @@ These functions do not decide that a member is slow. They explain one that a det
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
+from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.host import HIGH_STEAL_RATIO, host_rate, is_disk_idle, throttled_ratio
 from etcdscope.model.culprit import ResourceShortage, ShortageReason
 from etcdscope.model.finding import CLUSTER, BlindSpot, Subject
@@ -40,7 +41,7 @@ from etcdscope.model.usage import (
 )
 from etcdscope.model.values.location import ProcessSetup
 
-# A host is read at least this often while a member is slow, even by an agent that is starved too.
+# A host is read at least this often while a member is slow, apart from the agent's own lag.
 HOST_FRESH_SECONDS: Final = 15.0
 # The reason is that of most of so many readings, so that a short burst of another process is none.
 DECIDING_READINGS: Final = 3
@@ -70,6 +71,7 @@ Verdict = tuple[ShortageReason, Consumer | None]
 def recent_uses(window: Window, subject: str, resource: str) -> list[tuple[float, ResourceUse]]:
     """Return the latest records of a resource with their ages, the newest first."""
     fresh = max(HOST_FRESH_SECONDS, STALE_AFTER_SCRAPES * window.interval)
+    fresh += longest_lag(window, HOST_FRESH_SECONDS)
     points = window.points(subject, RESOURCE_USE, resource, over=fresh)
     return [
         (window.now - point.at + point.value.age, point.value)
@@ -172,7 +174,7 @@ def lacking_cores(window: Window, member: str, *, responds_slowly: bool) -> Reso
         return None  # each record of a host covers only a second
     if not uses:
         return None
-    # Linux adds a wait when it ends, so a long one is missing from some records.
+    # Linux adds a wait when it ends, so the records differ much.
     waits = [use.stalls for use in uses if use.stalls is not None]
     mean = sum(waits) / len(waits) if waits else None
     is_proven = responds_slowly if mean is None else mean > STARVING_WAIT_RATIO
@@ -184,7 +186,7 @@ def silenced_by_cores(window: Window, subject: str) -> ResourceUse | None:
     use = lacking_cores(window, subject, responds_slowly=False)
     if use is None or use.limit:
         return use
-    is_silenced = (use.stalls or 0.0) > max(SILENCING_WAIT_RATIO, SILENCING_FACTOR * use.own)
+    is_silenced = (use.stalls or 0.0) >= max(SILENCING_WAIT_RATIO, SILENCING_FACTOR * use.own)
     return use if is_silenced else None
 
 

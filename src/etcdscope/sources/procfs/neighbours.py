@@ -59,6 +59,7 @@ class _Counters(NamedTuple):
     disk: Disk | None
     write_limits: tuple[WriteLimit, ...]
     waited: float | None = None
+    runnable: frozenset[tuple[str, bytes]] = frozenset()
     faults: float | None = None
     table: ProcessTable | None = None
 
@@ -130,8 +131,10 @@ class _Poll:
         lacks_cores = busy_cores > BUSY_CORES_RATIO * len(self._cores)
         if is_first or lacks_cores:
             waited = scarcity.run_queue_seconds(self._files, self._match.pid)
-            self._now = self._now._replace(waited=waited)
-        waiting = self._rate(attrgetter("waited"))
+            runnable = scarcity.runnable_threads(self._files, self._match.pid)
+            self._now = self._now._replace(waited=waited, runnable=runnable)
+        if (waiting := self._rate(attrgetter("waited"))) is not None:
+            waiting += len(self._before.runnable & self._now.runnable)
         lacks_cores &= waiting is None or waiting > WAITING_RATIO
         lacks_disk = not is_first and self._is_disk_busy()
         pool = self._pool

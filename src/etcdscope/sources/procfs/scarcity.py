@@ -41,6 +41,17 @@ def run_queue_seconds(files: Files, pid: int) -> float | None:
     return sum(waits) / 1e9 if waits else None
 
 
+def runnable_threads(files: Files, pid: int) -> frozenset[tuple[str, bytes]]:
+    """Return the threads that run or wait for a core, each with its counters.
+
+    Linux counts a wait only when it ends. A thread that is in two results has waited all the time.
+    """
+    states = {thread: stat_fields(files, thread)[1][:1] for thread in _threads(files, pid)}
+    runnable = (thread for thread, state in states.items() if state == [b"R"])
+    counters = ((thread, files.read(f"{thread}/schedstat")) for thread in runnable)
+    return frozenset(one for one in counters if one[1].split()[:1] not in ([], [b"0"]))
+
+
 def share_on_cores(files: Files, pid: int, cores: frozenset[int]) -> float:
     """Return the share of a process's running threads that are on these cores."""
     stats = (stat_fields(files, thread)[1] for thread in _threads(files, pid))
