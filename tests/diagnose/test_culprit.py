@@ -141,6 +141,15 @@ def test_a_limit_on_writes_explains_an_idle_disk():
     assert certainty(finding.confidence) == "almost certain"
 
 
+def test_a_disk_that_its_limit_keeps_idle_is_no_sign_of_a_starved_host():
+    late_agent = {s.PRESSURE: {s.AGENT_CPU: grown(0.6)}, s.RAFT_STATUS_SECONDS: [0.02] * 4}
+    idle = SLOW | disk(0.01, 0.0001) | late_agent
+    use = ResourceUse(1e4, limit=5.0, limit_counts_writes=True)
+
+    assert len(findings(cpu_starved, idle)) == 1
+    assert findings(cpu_starved, idle | using("disk", use)) == []
+
+
 def test_a_small_writer_is_not_blamed_for_a_slow_device():
     use = ResourceUse(3e5, own=5e4, consumers=(Consumer(INDEXER, 2.5e5),))
 

@@ -23,7 +23,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.timeseries.measurements import Measurements, Unknown
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
-from etcdscope.model.usage import CPU, ResourceUse
+from etcdscope.model.usage import CPU, DISK, ResourceUse
 
 # etcd serves Status and /debug/vars from memory in 1 to 3 ms, and occasionally in 50 ms on a busy
 # machine. A throttled process takes tens of milliseconds for most responses, because it runs for
@@ -182,6 +182,8 @@ def fsync_waits_for_cpu(window: Window, member: str) -> float | None:
     etcd times its fsyncs itself, so they count when the agent is too late to time any response.
     """
     if not agent_cpu_wait(window, member) or not is_disk_idle(window, member):
+        return None
+    if any(use.limit for _, use in recent_uses(window, member, DISK)):  # that keeps the disk idle
         return None
     fsync = Measurements(window, member).mean(WAL_FSYNC, over=RESPONSE_LOOKBACK_SECONDS)
     is_slow = fsync and fsync.value > FSYNC_SLOW_SECONDS and may_respond_slowly(window, member)

@@ -249,9 +249,11 @@ def _recovery_seconds(case: Case) -> float:
     """Return for how long the finding may outlast the cause.
 
     Planned work must not hide a member that fails after its restart. An outage that is over must
-    not hide a member that is still cut off, because its page names no such member.
+    not hide a member that is still cut off, because its page names no such member. A hang that is
+    over must not hide that the disk is still slow.
     """
-    if case.planned and case.finding.detector in INDEPENDENT_FAULTS:
+    of_storage = {case.incident.cause, case.finding.detector} <= STORAGE
+    if (case.planned or of_storage) and case.finding.detector in INDEPENDENT_FAULTS:
         return RECONNECT_SECONDS
     if case.incident.cause in NEEDS_MEMBERS_BACK and case.finding.detector in ISOLATED:
         return 2 * RECONNECT_SECONDS  # an election comes first

@@ -55,6 +55,8 @@ def stalled(seconds: int, each: str = "ms300") -> Signals:
         pytest.param(fsyncs(ms4000=5), [("m2", "critical")], id="seconds"),
         pytest.param(fsyncs(ms2=100, ms300=5), [], id="hiccups: nine of ten are quick"),
         pytest.param(fsyncs(ms300=2), [], id="too few to say"),
+        pytest.param(fsyncs(ms2000=2), [("m2", "warning")], id="so slow that only two complete"),
+        pytest.param(fsyncs(ms4000=1), [], id="a single stall"),
         pytest.param(healed(ms300=20), [], id="the newest are quick: it is over"),
         pytest.param(
             healed(ms300=20, then=2), [("m2", "warning")], id="two quick ones say nothing"

@@ -177,11 +177,12 @@ def doubt_about_disk(window: Window, member: str, limits: Limits) -> DiskDoubt |
 
 
 def _recent_p90s(window: Window, limits: Limits) -> Mapping[str, Quantile]:
+    """Fewer fsyncs are enough if they take so long that there is no time for more."""
     return {
         m: q
         for m in window.evaluable_members
         if (q := recent_quantile(window, m, WAL_FSYNC, 0.9, limits["warning"]))
-        and q.count >= MIN_FSYNC_SAMPLES
+        and (q.count >= MIN_FSYNC_SAMPLES or q.count * q.value > SUSTAINED_STALL_SECONDS)
     }
 
 
