@@ -66,7 +66,10 @@ def blocked_raft_loop(
         return None
     applied = points[-1].value
     advanced_at = next((p.at for p in reversed(points) if p.value != applied), points[0].at)
-    unchanged = [p for p in points if p.at > advanced_at]
+    # A process that did not respond for a while, such as a frozen one, could not write either.
+    gaps = (old.at for old, new in pairwise(points) if new.at - old.at > STALL_GRACE_SECONDS)
+    counted_after = max((advanced_at, *gaps))
+    unchanged = [p for p in points if p.at > counted_after]
     if not _polls_span(window, unchanged, min_seconds):
         return None
     since = unchanged[0].at

@@ -44,6 +44,14 @@ STANDS = raft([10, 11, *[12] * 6], [10, 11, 13, 15, 17, 19, 21, 23])
             id="it hung while nothing waited, then entries come",
         ),
         pytest.param(raft([12] * 10, [*[12] * 8, 13, 13]), [], id="idle, then one slow write"),
+        pytest.param(
+            {
+                RAFT_APPLIED: ago((61.0, 11), (60.5, 12), (60.0, 12), (0.1, 12)),
+                RAFT_COMMIT: ago((61.0, 11), (60.5, 13), (60.0, 13), (0.1, 13)),
+            },
+            [],
+            id="it has just continued after a freeze",
+        ),
         pytest.param(raft([11, 12, 12, 12], [11, 14, 16, 18]), [], id="not for long enough"),
         pytest.param(
             raft([10, *[12] * 7], [10, *[12] * 7], leader=["m2"] * 8, lead=["m2"] * 4 + ["m1"] * 4),
