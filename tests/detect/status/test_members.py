@@ -119,6 +119,13 @@ def test_the_latest_reads_decide_how_a_follower_serves(pattern, service):
     assert status(cluster(reads(pattern)), "m3").service == service
 
 
+@pytest.mark.parametrize(("pattern", "service"), [(".....x", "not at all"), ("....x.", "well")])
+def test_a_member_whose_polls_timed_out_serves_again_only_with_a_read(pattern, service):
+    before = replace(status(cluster(reads("....xx")), "m3"), at=NOW - 1, since=NOW - 60)
+
+    assert status(cluster(reads(pattern), before=before), "m3").service == service
+
+
 @pytest.mark.parametrize(("usual", "service"), [(0.3, "well"), (0.6, "badly")])
 def test_a_steady_delay_is_bad_service_from_half_a_second(usual, service):
     slow = reads("..........", usual) | {SERIALIZABLE_SECONDS: 0.001}

@@ -8,7 +8,7 @@ from etcdscope.detect.facts.leader import has_quorum
 from etcdscope.detect.facts.liveness import failed_by, has_never_started, responds
 from etcdscope.detect.status import direct, scraped
 from etcdscope.detect.status.machine import INDICATED, next_condition
-from etcdscope.detect.status.service import ServiceSince, served_by
+from etcdscope.detect.status.service import ServiceSince, latest_reads, served_by
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.records import replace
 from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting
@@ -40,8 +40,9 @@ def statuses(window: Window) -> Mapping[str, MemberStatus]:
     present = {member: _with_condition(window, member, one) for member, one in earlier.items()}
     lost_at = _quorum_lost_at(window, present)
     return {
-        member: _with_service(one, earlier[member], _served(window, member, one, lost_at))
+        member: _with_service(one, before, _served(window, member, one, before, lost_at))
         for member, one in present.items()
+        for before in (earlier[member],)
     }
 
 
@@ -76,9 +77,16 @@ def _quorum_lost_at(window: Window, present: Mapping[str, MemberStatus]) -> floa
     return max((failed_by(window, member) for member in gone), default=inf)
 
 
-def _served(window: Window, member: str, one: MemberStatus, quorum_lost_at: float) -> ServiceSince:
+def _served(
+    window: Window, member: str, one: MemberStatus, before: MemberStatus, quorum_lost_at: float
+) -> ServiceSince:
     """Without a quorum, a member serves only if a later read says so. Its own take time to fail."""
     served = served_by(window, member, one)
+    seems_back = before.service is Service.NOT_AT_ALL and served.service is Service.WELL
+    is_settled = window.now - one.since > _NEW_READ_SECONDS  # else the read may be an old one
+    reads = latest_reads(window, member) if seems_back and is_settled else ()
+    if reads and reads[-1].failed:  # it answers again, but has completed no read yet
+        served = ServiceSince(Service.NOT_AT_ALL, before.impaired_since)
     if quorum_lost_at == inf or not one.responds or served.service is Service.NOT_AT_ALL:
         return served
     if has_quorum(window, member, quorum_lost_at):
