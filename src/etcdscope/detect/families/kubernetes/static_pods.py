@@ -44,6 +44,8 @@ QUOTA_FLAG = "quota-backend-bytes"
 # intentional or an unfinished change.
 ROLLING_CHANGE_SECONDS = 900.0
 _MAX_EVIDENCE_ROWS = 12
+# The kubelet sends SIGKILL only this long after SIGTERM (the default grace period of a pod).
+_SIGKILL, _GRACE_SECONDS = 137, 30.0
 
 
 @detector(
@@ -271,7 +273,8 @@ def _is_in_kill_loop(window: Window, pod: StaticPod, min_restarts: float) -> boo
     if termination is None or not _was_stopped(termination) or pod.probe is None:
         return False
     recent = window.now - termination.ended < ROLLING_CHANGE_SECONDS
-    short_lived = 0 < termination.ended - termination.began < ROLLING_CHANGE_SECONDS
+    earliest = _GRACE_SECONDS if termination.code == _SIGKILL else 0.0
+    short_lived = earliest < termination.ended - termination.began < ROLLING_CHANGE_SECONDS
     return (
         pod.restarts >= min_restarts
         and recent
