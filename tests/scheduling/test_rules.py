@@ -7,6 +7,7 @@ from tools.scheduling_page import INTERVALS, PACKAGE, PAGE, package_docstring, p
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.records import replace
+from etcdscope.model.signal_kubernetes import APISERVER_HEALTH
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.activity import Activity
@@ -18,6 +19,7 @@ from etcdscope.scheduling.process_budget import Demand
 from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE
 from etcdscope.scheduling.state import ClusterPace, ClusterSchedule, MemberEvent, MemberPace
 from etcdscope.scheduling.urgency import demand_of
+from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 
 # A cluster of a fleet. Whatever happens to m1 begins at second 101.
 ROUTINE = ClusterSchedule(FLEET)
@@ -94,6 +96,13 @@ def test_the_next_poll(schedule, poll, started, at, rule):
     due = next_poll(schedule, last, started + (1.0 if "slow" in how else 0.0))
 
     assert (due.at, due.rule) == (pytest.approx(at), rule)
+
+
+@pytest.mark.parametrize("schedule", [ROUTINE, FAST, RATIONED])
+def test_a_late_agent_polls_an_api_server_before_its_readiness_is_stale(schedule):
+    last = LastPoll(SourceName.APISERVER, "cp-1", ApiserverSource.schedule, 102.0)
+
+    assert next_poll(overloaded(schedule), last, 102.0).at <= 102.0 + APISERVER_HEALTH.fresh
 
 
 def test_the_table_has_every_rule_for_polls():

@@ -28,6 +28,8 @@ MISSING_PORTS_SECONDS: Final = 1.0
 MISSING_RAFT_STATUS_SECONDS: Final = 4.0
 MISSING_STATUS_SECONDS: Final = 10.0
 MISSING_OTHERS_SECONDS: Final = 30.0
+# What Kubernetes and its API servers report would be stale for most of a longer interval.
+_NEVER_SLOWED: Final = frozenset({*FAST_POLL_SOURCES, SourceName.KUBERNETES, SourceName.APISERVER})
 
 
 class LastPoll(Struct, frozen=True):
@@ -120,14 +122,14 @@ def _first(
 
 
 def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
-    """An agent that lacks CPU multiplies all intervals but those of Status and the raft status.
+    """A late agent multiplies all intervals but those of Status, raft status and Kubernetes.
 
     A failure still gets one poll of every source that has a fast interval. During a fault, their
     intervals count as at most FAULT_INTERVAL_SECONDS, because a certificate may be the cause.
     Reads show whether clients are served, so they keep their rate during a fault, and one follows
     at once when a heartbeat ends.
     """
-    if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
+    if schedule.overload.slowdown == 1.0 or last.source in _NEVER_SLOWED:
         return None
     in_doubt = schedule.pace is ClusterPace.FAST or last.started < schedule.uncovered_at
     if last.source is SourceName.PROBE and in_doubt:
@@ -231,8 +233,8 @@ def after_return(schedule: ClusterSchedule, last: LastPoll, now: float) -> float
 
 
 def slowed_down(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
-    """An agent that lacks CPU multiplies all intervals but those of Status and the raft status."""
-    if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
+    """A late agent multiplies all intervals but those of Status, raft status and Kubernetes."""
+    if schedule.overload.slowdown == 1.0 or last.source in _NEVER_SLOWED:
         return None
     covered = schedule.member(last.endpoint) is MemberPace.COVERED
     interval = _covered(schedule, last) if covered else _usual(schedule, last)
