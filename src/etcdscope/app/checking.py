@@ -36,6 +36,7 @@ from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.place import detect_platform
+from etcdscope.detect.facts.shortage import unnamed_processes
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.stored_hashes import stored_hashes_pending
 from etcdscope.detect.facts.streams import rate_span
@@ -49,6 +50,7 @@ from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.detect.status.cluster import voters_agree
 from etcdscope.detect.status.members import status, statuses
 from etcdscope.diagnose.culprit import members_in_doubt
+from etcdscope.diagnose.service_level import undecided_voters
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
@@ -59,7 +61,7 @@ from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdic
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.records import replace
-from etcdscope.model.signal import NEIGHBOURS_UNSEEN
+from etcdscope.model.signal import NEIGHBOURS_UNSEEN, PROC_STATE
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
 from etcdscope.model.timeseries.window import Window
@@ -73,6 +75,8 @@ TIMEOUT = 5.0
 CHANGES_TIMEOUT = 25.0
 # A rate needs two samples, which cAdvisor takes up to 15 s apart, after the fault has been found.
 CULPRIT_TIMEOUT = 35.0
+# The host of a silent process shows within a few polls what it lacks, and it may answer meanwhile.
+SILENT_PROCESS_TIMEOUT = 10.0
 # Through an API server every answer takes longer, and without etcd it does not reach the pods.
 KUBERNETES_TIMEOUT = 10.0
 # An idle API server writes every 10 s, and is scraped every 5 s until two writes show.
@@ -236,6 +240,7 @@ async def _run_until_sure(
         waiting = elapsed < AWAITED_TIMEOUT and awaits(engine.state.window)
         waiting |= elapsed < CHANGES_TIMEOUT and observe != 0 and _awaits_changes(engine.state)
         waiting |= elapsed < CULPRIT_TIMEOUT and observe != 0 and _awaits_culprit(engine)
+        waiting |= elapsed < SILENT_PROCESS_TIMEOUT and observe != 0 and _awaits_host(engine.state)
         return not waiting and _sure(engine, elapsed, seconds)
 
     running = asyncio.create_task(engine.run())
@@ -264,6 +269,13 @@ def _awaits_culprit(engine: Engine) -> bool:
     read = (t.member for t in window.targets.values() if t.source is SourceName.NEIGHBOURS)
     doubted = members_in_doubt(window, state.judged.findings).intersection(read)
     return any(not window.string(member, NEIGHBOURS_UNSEEN) for member in doubted)
+
+
+def _awaits_host(state: State) -> bool:
+    """Return whether a local etcd runs, has never answered, and nothing says why so far."""
+    process_states = (state.window.string(u, PROC_STATE) for u in unnamed_processes(state.window))
+    is_running = any(one not in (None, "T", "gone") for one in process_states)
+    return is_running and not any(one.subject.kind == "endpoint" for one in state.incidents)
 
 
 def _awaits_changes(state: State) -> bool:
@@ -335,15 +347,18 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
     )
     # Where members disagree about the leader, a detector needs seconds to say why.
     doubt = (not state.incidents and _in_doubt(window)) or _unexplained_signs(state)
+    # A cause that has come and gone so quickly may return, as a disk that hangs for each fsync.
+    may_return = any(incident.recovering for incident in state.incidents)
     unproven = window.unknown_since is not None and bool(missing_evidence(window))
     answers = any(status(window, m.id).responds for m in window.members)
-    return not (pending or lone or doubt or (unproven and answers))
+    return not (pending or lone or doubt or may_return or (unproven and answers))
 
 
 def _in_doubt(window: Window) -> bool:
-    """Return whether voters disagree on the leader, or a member that was asked is silent."""
+    """Return whether voters disagree on the leader, or a member is silent or could not be timed."""
     asked = (m.id for m in window.members if window.targets_of(m.id))
-    return not voters_agree(window) or not all(status(window, m).responds for m in asked)
+    is_silent = not all(status(window, member).responds for member in asked)
+    return not voters_agree(window) or is_silent or bool(undecided_voters(window))
 
 
 def _unexplained_signs(state: State) -> list[str]:

@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 
+from etcdscope.detect.facts.agent_lag import may_poll_less
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.status.cluster import failing_voters, no_member_serves_well
 from etcdscope.detect.status.members import statuses
-from etcdscope.detect.status.vitals import no_apiserver_serves
+from etcdscope.detect.status.vitals import is_unproven, no_apiserver_serves
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS, UNREACHABLE, VITAL_SIGN_OF
 from etcdscope.model.finding import CLUSTER
@@ -23,7 +24,7 @@ def service_level(
     """Return the level of a cluster in which some member may serve. Accepted faults do not count.
 
     A member that fails its clients, or a bad vital sign, is a warning. A member that was asked and
-    has not answered leaves the level unknown.
+    has not answered leaves the level unknown, and so does one that a late agent cannot time.
     """
     accepted = [incident for incident in incidents if incident.accepted]
     excused = {VITAL_SIGN_OF.get(c) for one in accepted for c in (one.cause, *one.effects)}
@@ -38,8 +39,14 @@ def service_level(
     if bad - {"voters", *(("quorum", "writes") if missing_evidence(window) else ())}:
         return Level.WARNING
     unanswered = (m for m, one in statuses(window).items() if one.indication in _UNANSWERED)
-    in_doubt = any(not _is_accepted(window, member, accepted) for member in unanswered)
-    return Level.UNKNOWN if in_doubt else Level.OK
+    in_doubt = (*unanswered, *undecided_voters(window))
+    is_known = all(_is_accepted(window, member, accepted) for member in in_doubt)
+    return Level.OK if is_known else Level.UNKNOWN
+
+
+def undecided_voters(window: Window) -> list[str]:
+    """Return the voters whose reads prove neither a fault nor health, since the agent runs late."""
+    return [m.id for m in window.voters if may_poll_less(window) and is_unproven(window, m.id)]
 
 
 def _is_accepted(window: Window, member: str, accepted: Sequence[Incident]) -> bool:

@@ -40,6 +40,7 @@ from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.risks import redundancy, risks
 from etcdscope.diagnose.runner import run_detectors
+from etcdscope.diagnose.service_level import undecided_voters
 from etcdscope.diagnose.triage import (
     run_affected_detectors,
     with_rationing_noted,
@@ -327,7 +328,7 @@ def _may_be_transient(state: State, window: Window, current: Verdict) -> bool:
         return False
     pending = any(f.severity > Severity.INFO for f in state.judged.findings)
     responsive = any(m.reachable for m in current.members) or any_apiserver_ready(window)
-    return pending or (responsive and not unpolled_members(window))
+    return pending or (responsive and not (unpolled_members(window) or undecided_voters(window)))
 
 
 def _lacks_scrapes(state: State) -> bool:

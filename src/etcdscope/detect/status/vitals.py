@@ -131,14 +131,14 @@ def _voters(window: Window) -> VitalSign:
         needs_peers = _responding(window) and any(is_out_of_reach(window, m) for m in states.unsure)
         fixable = needs_peers and not awaits_keepalives(window)
         return VitalSign("voters", "unknown", reason, METRICS_REMEDY if fixable else "")
-    if unproven := [voter.id for voter in window.voters if _is_unproven(window, voter.id)]:
+    if unproven := [voter.id for voter in window.voters if is_unproven(window, voter.id)]:
         reason = f"no recent read shows that {window.labels(unproven)} can serve clients in time"
         excuse = ", since etcdscope itself runs late" if may_poll_less(window) else ""
         return VitalSign("voters", "unknown", reason + excuse)
     return VitalSign("voters", "good", f"{total} of {total} present")
 
 
-def _is_unproven(window: Window, member: str) -> bool:
+def is_unproven(window: Window, member: str) -> bool:
     """Return whether the agent reads through a responding member, and its reads decide nothing."""
     current = statuses(window)[member]
     is_read = bool(window.columns(member, LINEARIZABLE_OK))
