@@ -77,7 +77,8 @@ async def watch(url, since, until, *, monitors=None, every=10):
             ):
                 seen.incidents[cluster.name][one.id] = one
 
-        engine = ScrapedEngine(cluster, poller.spans(cluster), State(DETECTORS), deliver)
+        spans, neighbours = poller.spans(cluster), poller.neighbours()
+        engine = ScrapedEngine(cluster, spans, State(DETECTORS), deliver, neighbours=neighbours)
         seen.engines[cluster.name] = engine
         tasks.append(group.create_task(engine.run()))
 

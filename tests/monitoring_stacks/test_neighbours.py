@@ -1,9 +1,10 @@
 """A real store with cAdvisor's series names the pod beside a slow member."""
 
+import re
 from collections import defaultdict
 
 import pytest
-from tests.monitoring_stacks.asking import check
+from tests.monitoring_stacks.asking import check, watch
 from tests.monitoring_stacks.scraping import T0, stored
 from tests.monitoring_stacks.stacks import KUBE_ETCD
 from tests.monitoring_stacks.stores import PROMETHEUS, database, write_samples
@@ -63,3 +64,34 @@ def test_check_names_the_pod_that_harms_a_member(tmp_path, scrape_seconds, load,
     incident = cluster["incidents"][0]
     assert incident["cause"] == cause
     assert title in incident["title"]
+
+
+def with_node_exporter_for_totals(samples):
+    """Drop the series of the machine and its root cgroup, as many stacks do."""
+    kept = {labels: values for labels, values in samples.items() if "pod" in dict(labels)}
+    for cpu in "01":
+        for mode, share in (("idle", 0.02), ("user", 0.98)):
+            labels = {"__name__": "node_cpu_seconds_total", "cpu": cpu, "mode": mode}
+            pairs = (labels | {"instance": f"{NODE}:9100", "job": "node"}).items()
+            kept[tuple(sorted(pairs))] = [(T0 + at, share * at) for at in range(0, NOW, 30)]
+    return kept
+
+
+@pytest.mark.parametrize("totals", ["cAdvisor", "node_exporter"])
+async def test_the_agent_names_the_pod_and_asks_only_about_a_slow_members_node(tmp_path, totals):
+    node = cadvisor()
+    if totals == "node_exporter":
+        node = with_node_exporter_for_totals(node)
+    with database(PROMETHEUS, tmp_path) as (url, _):
+        write_samples(url, with_slow_member(0.8) | node)
+        seen = await watch(url, SLOW_FROM - 20, NOW)
+
+    (engine,) = seen.engines.values()
+    incident = engine.state.incidents[0]
+    assert f"{BUILD} is taking the CPU of" in incident.title
+    assert "uses 90 % of the 2 cores" in incident.summary
+    asked = [(at, query) for at, query, _ in seen.queries if "container_cpu" in query]
+    assert min(at for at, _ in asked) > SLOW_FROM
+    assert {host for _, query in asked for host in re.findall(r"10[\\.\d]+", query)} == {
+        NODE.replace(".", r"\\.")
+    }

@@ -24,9 +24,19 @@ def node_series(seconds, *, build_cores=1.8, build_writes=0.0, throttled=0.0):
             yield "container_cpu_cfs_throttled_periods_total", own, 10 * throttled * seconds
 
 
-def page(seconds, **load):
+def memory_series(pods):
+    """Yield the series of a node with 8 GiB. ``pods``: the GiB that each pod holds."""
+    held = "container_memory_working_set_bytes"
+    yield "machine_memory_bytes", {"boot_id": "1"}, 8 * 2**30
+    yield held, {"id": "/"}, sum(pods.values()) * 2**30
+    for pod, gib in pods.items():
+        yield held, {"container": "main", "namespace": "shop", "pod": pod}, gib * 2**30
+
+
+def page(seconds, *, memory=None, **load):
     lines = ["# TYPE container_cpu_usage_seconds_total counter"]
-    for metric, labels, value in node_series(seconds, **load):
+    series = (*node_series(seconds, **load), *(memory_series(memory) if memory else ()))
+    for metric, labels, value in series:
         listed = ",".join(f'{name}="{text}"' for name, text in sorted(labels.items()))
         lines.append(f"{metric}{{{listed}}} {value} {1_736_152_702_701 + 1000 * seconds}")
     return "\n".join(lines) + "\n"
