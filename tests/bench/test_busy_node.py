@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 from bench.faults.busy_node.judge import result_of
+from bench.faults.busy_node.late_agent import PLAN, messages_about_etcd
 from bench.faults.busy_node.plan import KINDS, draw, kind_of
 from bench.faults.busy_node.trial import carry_out
 from bench.faults.overlap.naming import FITTING_ON_A_BUSY_NODE
+from bench.faults.overlap.run import Message, Run
 from bench.faults.overlap.trial import Setup
 
 from etcdscope_lab.faults import FAULTS
@@ -22,6 +24,13 @@ def test_twenty_seeds_have_each_kind_with_options_that_the_lab_knows():
     assert {kind.fault for kind in KINDS} == FITTING_ON_A_BUSY_NODE.keys()
     for (planned,) in (plan.faults for plan in plans):
         assert FAULTS[planned.kind].read(planned.options).items() >= planned.options.items()
+
+
+def test_only_messages_about_the_agent_itself_are_excused():
+    texts = [f"Started 12:00 · cause={cause}" for cause in ("monitor-starved", "cpu-starved")]
+    run = Run(PLAN, ("m1",), chat=[Message(1.0, "warning", text) for text in texts])
+
+    assert messages_about_etcd(run) == texts[1:]
 
 
 @pytest.mark.live

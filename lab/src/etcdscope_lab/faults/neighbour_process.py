@@ -27,12 +27,20 @@ def write(path: str) -> None:
         os.pwrite(file, block, number % FILE_MIB * MIB)
 
 
-def fill(stat_file: str, limit: str, spare: str) -> None:
+def keep_filling(*arguments: str) -> None:
+    """Start again after each kill by the kernel, as a service does."""
+    parent = os.getpid()
+    while os.fork():
+        os.wait()
+    fill(parent, *arguments)
+
+
+def fill(parent: int, stat_file: str, limit: str, spare: str) -> None:
     """Hold so much memory that only ``spare`` bytes of the cgroup are left for cached files."""
     Path("/proc/self/oom_score_adj").write_text("1000")
     held: list[mmap.mmap] = []
     with Path(stat_file).open() as stat:
-        while True:
+        while os.getppid() == parent:
             stat.seek(0)
             counters = dict(line.split() for line in stat)
             free = int(limit) - int(counters.get("total_rss") or counters["anon"]) - int(spare)
@@ -52,4 +60,4 @@ if __name__ == "__main__":
     elif work == "disk":
         write(*arguments)
     else:
-        fill(*arguments)
+        keep_filling(*arguments)

@@ -30,6 +30,8 @@ VOLUME_BYTES_PER_SECOND: Final = 20 * MIB
 MEMORY_BYTES: Final = 512 * MIB
 # The small host gets most of its core, whatever else the machine runs.
 HOST_WEIGHT: Final = 800
+# A crowded core goes mostly to whatever else the machine runs.
+CROWD_WEIGHT: Final = 50
 # Its file must be on a real disk, which the lab's directory need not be.
 _VOLUMES: Final = "/var/tmp"  # noqa: S108
 _NEIGHBOUR: Final = Path(__file__).with_name("neighbour_process.py")
@@ -44,6 +46,24 @@ def beside(lab: "LabCluster", member: str) -> tuple[str, ...]:
     """Return the command prefix that runs an agent on the member's small host."""
     unit = Cgroup.slice_of(lab, member).child(AGENT_UNIT)
     return (*unit.entering(), "taskset", "--cpu-list", core())
+
+
+def on_crowded_core(lab: "LabCluster") -> tuple[str, ...]:
+    """Return the command prefix that runs a program among the processes of `crowded-core`."""
+    first_core = str(min(os.sched_getaffinity(0)))
+    return (*Cgroup.slice_of(lab, "crowd").entering(), "taskset", "--cpu-list", first_core)
+
+
+@fault("crowded-core", target="all", needs="cgroup", processes=16)
+async def crowded_core(on: Injection) -> None:
+    """Saturate one core with busy processes. They yield to the targets, so that does no harm."""
+    members = Cgroup.slice_of(on.lab, "members").create(on)
+    members.set_cpu_weight(HOST_WEIGHT)
+    for member in on.targets:
+        (members.directory("cpu") / "cgroup.procs").write_text(str(member.pid))
+    Cgroup.slice_of(on.lab, "crowd").create(on).set_cpu_weight(CROWD_WEIGHT)
+    for _ in range(int(on.number("processes"))):
+        await _run_neighbour(on, on_crowded_core(on.lab), "crowd", "cpu")
 
 
 @fault("small-host", target="leader", needs="cgroup")
@@ -114,7 +134,7 @@ async def volume_throttled(on: Injection) -> None:
     """Throttle the target's volume, as a cloud does; with own=true, the cgroup of etcd instead."""
     for member in await _small_hosts(on):
         host = Cgroup.slice_of(on.lab, member.name)
-        device = _disk_number(member.data_dir if on.options["own"] else Path(_VOLUMES))
+        device = disk_number(member.data_dir if on.options["own"] else Path(_VOLUMES))
         on.undo.callback(host.limit_disk, device, "write_iops", None)
         host.limit_disk(device, "write_iops", int(on.number("writes_per_s")))
 
@@ -126,13 +146,15 @@ async def _start(on: Injection, member: LabMember, *work: str) -> Cgroup:
         raise LabError(f"program={program}: write letters, digits and dashes")
     name = f"{program}.service" if on.options["unit"] else f"session-{program}.scope"
     group = host.child(name).create(on)
-    argv = (
-        *(*group.entering(disk_of=host), "taskset", "--cpu-list", core()),
-        *(sys.executable, "-I", "-S", str(_NEIGHBOUR), program, *work),
-    )
+    prefix = (*group.entering(disk_of=host), "taskset", "--cpu-list", core())
+    await _run_neighbour(on, prefix, program, *work)
+    return group
+
+
+async def _run_neighbour(on: Injection, prefix: tuple[str, ...], *arguments: str) -> None:
+    argv = (*prefix, sys.executable, "-I", "-S", str(_NEIGHBOUR), *arguments)
     process = await spawn(argv, lab_id=on.lab.lab_id, log=on.lab.directory / "neighbour.log")
     on.undo.push_async_callback(end, process)
-    return group
 
 
 async def _small_hosts(on: Injection) -> list[LabMember]:
@@ -159,7 +181,7 @@ async def _move_to_small_host(on: Injection, member: LabMember) -> None:
     host.set_cpu_weight(HOST_WEIGHT)
     host.limit_memory(MEMORY_BYTES)
     for kind in ("read_bps", "write_bps"):
-        host.limit_disk(_disk_number(Path(_VOLUMES)), kind, VOLUME_BYTES_PER_SECOND)
+        host.limit_disk(disk_number(Path(_VOLUMES)), kind, VOLUME_BYTES_PER_SECOND)
     prefix = (*unit.entering(disk_of=host), "taskset", "--cpu-list", core())
     argv = (*prefix, *member.program.argv[:-1], str(program))
     on.undo.callback(setattr, member, "program", member.program)
@@ -214,7 +236,7 @@ async def _move_back(data: Path, aside: Path) -> None:
     await asyncio.to_thread(aside.rename, data)
 
 
-def _disk_number(path: Path) -> str:
+def disk_number(path: Path) -> str:
     """Return MAJOR:MINOR of the whole disk under a path, since a partition takes no limit."""
     device = path.stat().st_dev
     block = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}").resolve()
@@ -223,4 +245,7 @@ def _disk_number(path: Path) -> str:
     return ((block.parent if (block / "partition").exists() else block) / "dev").read_text().strip()
 
 
-KINDS = (small_host, busy_process, cpu_hog, cpu_limit, disk_hog, memory_hog, volume_throttled)
+KINDS = (
+    *(small_host, busy_process, crowded_core),
+    *(cpu_hog, cpu_limit, disk_hog, memory_hog, volume_throttled),
+)
