@@ -9,6 +9,7 @@ import os
 import shutil
 import sys
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -57,10 +58,7 @@ def on_crowded_core(lab: "LabCluster") -> tuple[str, ...]:
 @fault("crowded-core", target="all", needs="cgroup", processes=16)
 async def crowded_core(on: Injection) -> None:
     """Saturate one core with busy processes. They yield to the targets, so that does no harm."""
-    members = Cgroup.slice_of(on.lab, "members").create(on)
-    members.set_cpu_weight(HOST_WEIGHT)
-    for member in on.targets:
-        (members.directory("cpu") / "cgroup.procs").write_text(str(member.pid))
+    _give_priority(on, on.targets)
     Cgroup.slice_of(on.lab, "crowd").create(on).set_cpu_weight(CROWD_WEIGHT)
     for _ in range(int(on.number("processes"))):
         await _run_neighbour(on, on_crowded_core(on.lab), "crowd", "cpu")
@@ -79,7 +77,11 @@ async def small_host(on: Injection) -> None:
 async def busy_process(on: Injection) -> None:
     """Keep the target's core busy at the lowest priority, which does no harm."""
     for member in await _small_hosts(on):
-        (await _start(on, member, "cpu")).set_cpu_weight(1)
+        # Within the small host it would have that one's weight against the rest of the machine.
+        idle = Cgroup.slice_of(on.lab, f"{member.name}-idle").create(on)
+        idle.set_cpu_weight(1)
+        await _start(on, idle, "cpu")
+    _give_priority(on, [member for member in on.lab.members if member not in on.targets])
 
 
 @fault(
@@ -94,13 +96,13 @@ async def busy_process(on: Injection) -> None:
 async def cpu_hog(on: Injection) -> None:
     """Run busy processes on the target's core, with `weight` times its CPU weight."""
     for member in await _small_hosts(on):
-        own = Cgroup.slice_of(on.lab, member.name).child(MEMBER_UNIT)
-        weight = int(on.number("weight"))
+        host, weight = Cgroup.slice_of(on.lab, member.name), int(on.number("weight"))
+        own = host.child(MEMBER_UNIT)
         own_weight = max(min(10_000 // weight, 100), 1)  # the highest weight is 10,000
         on.undo.callback(own.set_cpu_weight, 100)
         own.set_cpu_weight(own_weight)
         for _ in range(int(on.number("processes"))):
-            (await _start(on, member, "cpu")).set_cpu_weight(own_weight * weight)
+            (await _start(on, host, "cpu")).set_cpu_weight(own_weight * weight)
 
 
 @fault("cpu-limit", target="leader", needs="cgroup", cores=0.01)
@@ -116,8 +118,9 @@ async def cpu_limit(on: Injection) -> None:
 async def disk_hog(on: Injection) -> None:
     """Run processes that write to the target's volume as fast as it allows."""
     for member in await _small_hosts(on):
+        host = Cgroup.slice_of(on.lab, member.name)
         for number in range(int(on.number("processes"))):
-            await _start(on, member, "disk", str(member.data_dir / f"neighbour-{number}"))
+            await _start(on, host, "disk", str(member.data_dir / f"neighbour-{number}"))
 
 
 @fault("memory-hog", target="leader", needs="cgroup", program="cache", unit=True, spare=9 * MIB)
@@ -126,7 +129,7 @@ async def memory_hog(on: Injection) -> None:
     for member in await _small_hosts(on):
         host = Cgroup.slice_of(on.lab, member.name)
         stat, spare = host.directory("memory") / "memory.stat", int(on.number("spare"))
-        await _start(on, member, "memory", str(stat), str(MEMORY_BYTES), str(spare))
+        await _start(on, host, "memory", str(stat), str(MEMORY_BYTES), str(spare))
 
 
 @fault("volume-throttled", target="leader", needs="cgroup", writes_per_s=6, own=False)
@@ -139,9 +142,17 @@ async def volume_throttled(on: Injection) -> None:
         host.limit_disk(device, "write_iops", int(on.number("writes_per_s")))
 
 
-async def _start(on: Injection, member: LabMember, *work: str) -> Cgroup:
+def _give_priority(on: Injection, members: Iterable[LabMember]) -> None:
+    """Let these members have the CPU that they need, whatever else the machine runs."""
+    preferred = Cgroup.slice_of(on.lab, "members").create(on)
+    preferred.set_cpu_weight(HOST_WEIGHT)
+    for pid in filter(None, (member.pid for member in members)):
+        (preferred.directory("cpu") / "cgroup.procs").write_text(str(pid))
+
+
+async def _start(on: Injection, host: Cgroup, *work: str) -> Cgroup:
     """Start a neighbour in a unit named after its program, or else in a login session."""
-    host, program = Cgroup.slice_of(on.lab, member.name), on.text("program")
+    program = on.text("program")
     if not program.replace("-", "").isalnum():
         raise LabError(f"program={program}: write letters, digits and dashes")
     name = f"{program}.service" if on.options["unit"] else f"session-{program}.scope"
