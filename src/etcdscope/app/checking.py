@@ -56,6 +56,7 @@ from etcdscope.diagnose.verdict import is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT
+from etcdscope.model.culprit import ShortageReason
 from etcdscope.model.finding import BlindSpot, Limits, Severity, Subject
 from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict, needing_attention
 from etcdscope.model.protocols import Evaluation
@@ -73,8 +74,8 @@ from etcdscope.scheduling.profile import CHECK
 TIMEOUT = 5.0
 # The read of the latest writes ends after 20 s. The steps for a full database depend on it.
 CHANGES_TIMEOUT = 25.0
-# A rate needs two samples, which cAdvisor takes up to 15 s apart, after the fault has been found.
-CULPRIT_TIMEOUT = 35.0
+# A rate needs two samples, which cAdvisor takes up to 20 s apart, after the fault has been found.
+CULPRIT_TIMEOUT = 45.0
 # The host of a silent process shows within a few polls what it lacks, and it may answer meanwhile.
 SILENT_PROCESS_TIMEOUT = 10.0
 # Through an API server every answer takes longer, and without etcd it does not reach the pods.
@@ -260,14 +261,17 @@ async def _run_until_sure(
 
 
 def _awaits_culprit(engine: Engine) -> bool:
-    """Return whether a kubelet or an API server is being read, and has shown nothing so far."""
+    """Return whether a kubelet or an API server is being read, and has named nobody so far."""
     state, window = engine.state, engine.state.window
-    if any(finding.shortage for finding in state.judged.findings):
+    # The finding of a disk that is slow most of the time is missing from some evaluations.
+    findings = [one.finding for one in state.tracking.tracks.values() if one.present(window.now)]
+    # cAdvisor samples each pod at its own moment, so the culprit may show after the node's total.
+    if any(one.shortage and one.shortage.reason is not ShortageReason.NOBODY for one in findings):
         return False
     if any(source is SourceName.NEIGHBOURS for source, _ in engine.unread):
         return True
     read = (t.member for t in window.targets.values() if t.source is SourceName.NEIGHBOURS)
-    doubted = members_in_doubt(window, state.judged.findings).intersection(read)
+    doubted = members_in_doubt(window, findings).intersection(read)
     return any(not window.string(member, NEIGHBOURS_UNSEEN) for member in doubted)
 
 

@@ -24,12 +24,14 @@ from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity, Subject
 from etcdscope.model.incident import Level, Verdict, needing_attention
+from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
     MEMBER_LIST,
     PROCESS_START,
+    PROPOSALS_PENDING,
     RAFT_APPLIED,
     RAFT_COMMIT,
     REVISION,
@@ -39,6 +41,7 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition
 from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
 
@@ -144,6 +147,8 @@ def _pauses(state: State, member: str) -> bool:
 
 
 def _stalls(window: Window, member: str) -> bool:
+    if window.through_pod(member) and _waits_for_disk(window, member):
+        return True
     """Return whether reads through the member were delayed repeatedly, or it has fallen behind."""
     way = min(window.numbers(member, SERIALIZABLE_SECONDS, over=inf), default=0.0)
     reads = window.numbers(member, LINEARIZABLE_SECONDS, over=SYMPTOM_TIMEOUT)
@@ -154,6 +159,13 @@ def _stalls(window: Window, member: str) -> bool:
         window, leader_id, member
     )
     return bool(failed or behind) or delayed >= _DELAYED_READS
+
+
+def _waits_for_disk(window: Window, member: str) -> bool:
+    """Where no read can be timed, the first sign is a slow fsync, or a write that waits for one."""
+    if slowest := Measurements(window, member).quantile(WAL_FSYNC, 0.99, over=SYMPTOM_TIMEOUT):
+        return slowest.value > FSYNC_SLOW_SECONDS
+    return bool(window.number(member, PROPOSALS_PENDING))
 
 
 def _stalls_alone(window: Window, member: str) -> bool:

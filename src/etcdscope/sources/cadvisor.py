@@ -39,7 +39,7 @@ _MAX_NAME_CHARS: Final = 253
 
 
 class NodeSample(NamedTuple):
-    """``at``: when cAdvisor measured it, which it does every 10 to 15 s for each cgroup."""
+    """``at``: when cAdvisor measured it, which it does every 10 to 20 s for each cgroup."""
 
     metric: str
     labels: Mapping[str, str]
