@@ -16,6 +16,7 @@ from pathlib import Path
 from tests.deploy.objects import ROOT
 from tests.kubeadm import image
 from tests.kubeadm.programs import link_programs
+from tests.kubeadm.steps import SEPARATE_STEPS
 from tests.kubeadm.three_nodes.disks import keep_logs
 from tests.kubeadm.three_nodes.situations import SITUATIONS
 
@@ -24,16 +25,18 @@ from etcdscope_lab.kubeadm.sandbox import run_in_sandbox
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.kubeadm", description=__doc__)
-    parser.add_argument("situations", nargs="*", help=f"default: {' '.join(SITUATIONS)}")
+    listed = f"one node: {' '.join(SEPARATE_STEPS)}; three: {' '.join(SITUATIONS)}; default: all"
+    parser.add_argument("situations", nargs="*", help=listed)
     parser.add_argument("--nodes", type=int, choices=(1, 3), default=1)
     parser.add_argument("--keep", type=Path, help="folder in which the disks are kept and reused")
     parser.add_argument("--image", type=Path, help=f"archive of {image.TAG}; default: build it")
     parser.add_argument("--name", default="kubernetes", help="of the logs' folder in build/")
     given = parser.parse_args()
-    if unknown := set(given.situations) - set(SITUATIONS):
-        parser.error(f"no situation {min(unknown)}: choose from {', '.join(SITUATIONS)}")
-    if given.nodes == 1 and (given.situations or given.keep):
-        parser.error("situations and --keep need --nodes 3")
+    known = SITUATIONS if given.nodes == 3 else SEPARATE_STEPS
+    if unknown := set(given.situations) - set(known):
+        parser.error(f"no situation {min(unknown)} with --nodes {given.nodes}; {listed}")
+    if given.nodes == 1 and given.keep:
+        parser.error("--keep needs --nodes 3")
     if not re.fullmatch(r"\w[\w-]*", given.name):
         parser.error("--name takes letters, digits and dashes")
     if os.geteuid():

@@ -31,6 +31,9 @@ class Administrator:
         self.incident = ""
         self._transcript = transcript
 
+    def log(self, text):
+        print(text, file=self._transcript, flush=True)
+
     async def run(self, script, answer=""):
         """Run commands on the node, and return their output."""
         shell = (*self.node.enter, "bash", "-eo", "pipefail", "-c", PRELUDE + script)
@@ -42,7 +45,7 @@ class Administrator:
                 output = (await process.communicate(answer.encode()))[0].decode()
         finally:
             await end(process)
-        print(f"$ {script.strip()}\n{output}", file=self._transcript, flush=True)
+        self.log(f"$ {script.strip()}\n{output}")
         if process.returncode:
             raise Failed(f"exit code {process.returncode} from\n{script.strip()}\n{output}")
         return output
@@ -80,4 +83,4 @@ class Administrator:
 
     def _receive(self, body):
         self.notifications.append(body["event"])
-        print(f"notification: {json.dumps(body['event'])}", file=self._transcript, flush=True)
+        self.log(f"notification: {json.dumps(body['event'])}")

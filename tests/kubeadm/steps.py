@@ -1,6 +1,6 @@
 """Follows docs/deploy.md in the sandbox. Each step continues where the one before has ended.
 
-usage: python -m tests.kubeadm.steps FOLDER IMAGE LOGS
+usage: python -m tests.kubeadm.steps FOLDER IMAGE LOGS [STEP...]
 """
 
 import asyncio
@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.kubeadm.administrator import TOKEN, Administrator, Failed
+from tests.kubeadm.busy_neighbour import a_pod_that_starves_etcd_is_named
 from tests.kubeadm.manual import blocks, replaced
 
 from etcdscope_lab.children import end, run, spawn
@@ -177,7 +178,10 @@ STEPS = (
     the_defragmentation_job_finds_the_cluster,
     the_script_repairs_a_pending_pod_and_replaces_only_the_certificate,
     an_audit_with_only_a_kubeconfig_finds_the_plain_secrets,
+    a_pod_that_starves_etcd_is_named,
 )
+# These can be run by their names, since they need only the installation.
+SEPARATE_STEPS = {"busy-neighbour": a_pod_that_starves_etcd_is_named}
 
 
 def _node_port(admin):
@@ -213,7 +217,9 @@ async def _keep_logs(admin, logs):
         )
 
 
-async def main(folder, image, logs):
+async def main(folder, image, logs, names):
+    chosen = [SEPARATE_STEPS[name] for name in names]
+    steps = (three_commands_lead_to_a_monitored_cluster, *chosen) if chosen else STEPS
     began = time.monotonic()
     print("starting the node", flush=True)
     async with machines(folder, "one-node", count=1) as cluster:
@@ -225,7 +231,7 @@ async def main(folder, image, logs):
             admin = Administrator(node, transcript)
             try:
                 async with admin.receiving():
-                    for step in STEPS:
+                    for step in steps:
                         name = step.__name__.replace("_", " ")
                         print(f"{time.monotonic() - began:4.0f} s  {name}", flush=True)
                         await step(admin)
@@ -234,4 +240,4 @@ async def main(folder, image, logs):
 
 
 if __name__ == "__main__":
-    asyncio.run(main(*map(Path, sys.argv[1:])))
+    asyncio.run(main(*map(Path, sys.argv[1:4]), sys.argv[4:]))
