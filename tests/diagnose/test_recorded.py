@@ -16,7 +16,7 @@ RECORDED = Path(__file__).parents[1] / "recorded" / "incidents"
 # For each incident that pages, its causes in turn.
 PAGES = {
     "a-kill-then-a-hung-disk": ["member-down quorum-lost", "disk-hung"],
-    "a-kill-then-a-partition": ["member-down quorum-lost"],
+    "a-kill-then-a-partition": ["member-down quorum-lost", "link-one-way"],
     "a-removed-member-crashes": [],
     "all-databases-slow-on-busy-hosts": ["backend-commit-slow"],
     "all-disks-hang": ["storage-stalled-together"],
@@ -57,7 +57,7 @@ PAGES = {
     "learner-starts-late": [],
     "link-is-cut-while-a-disk-fills": ["link-one-way", "disk-full"],
     "lists-end-before-they-page": [],
-    "loss-looks-like-a-cut": ["link-one-way leader-missing member-isolated link-lossy"],
+    "loss-looks-like-a-cut": ["link-lossy leader-missing link-one-way"],
     "loss-forces-elections": ["link-lossy"],
     "loss-looks-one-way": ["link-lossy"],
     "loss-silences-replies": ["link-lossy"],
@@ -90,7 +90,7 @@ PAGES = {
     "started-with-another-token": ["cluster-id-mixed"],
     "starved-leader-on-a-busy-host": ["member-frozen cpu-starved"],
     "stranger-left-lines-in-a-peers-log": ["member-unreachable"],
-    "survivors-are-cut-from-each-other": ["member-frozen quorum-lost"],
+    "survivors-are-cut-from-each-other": ["member-frozen quorum-lost", "link-one-way"],
     "thin-link-pauses-at-first": ["link-saturated"],
     "thin-link-slows-reads": ["link-saturated"],
     "two-elections-in-a-row": ["member-isolated"],

@@ -2,7 +2,8 @@ from itertools import combinations, product
 
 import pytest
 
-from etcdscope.model.margin import Voting, links_among
+from etcdscope.model.links import links_among
+from etcdscope.model.margin import Voting
 
 
 def voting(voters, working, unsound="", cut=""):

@@ -10,6 +10,7 @@ from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.overrides import override_notices
 from etcdscope.app.settings import Settings
 from etcdscope.app.short_check import (
+    LINK_TIMEOUT,
     LOOK_SECONDS,
     has_looked,
     is_sure_of_outage,
@@ -39,7 +40,6 @@ from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.shortage import unnamed_processes
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.stored_hashes import stored_hashes_pending
-from etcdscope.detect.facts.streams import rate_span
 from etcdscope.detect.facts.unreadable import missing_from_etcd
 from etcdscope.detect.families.consensus.quorum import (
     UNREACHABLE_AFTER_SECONDS,
@@ -64,7 +64,7 @@ from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import NEIGHBOURS_UNSEEN, PROC_STATE
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
-from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
+from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.monitoring.engine import Engine
 from etcdscope.runtime.clock import SystemClock
@@ -385,7 +385,7 @@ def _longer_timeout(state: State, observe: float) -> float | None:
     ):
         return REQUESTS_TIMEOUT
     if not is_critical and _awaits_peers(state):
-        return rate_span(state.window) + 2 * DEFAULT_SCRAPE_SECONDS
+        return LINK_TIMEOUT
     if decryption_in_doubt(state.window):
         return DECRYPTION_TIMEOUT
     if "apiservers" in _unexplained_signs(state) or _etcd_may_be_the_cause(state):

@@ -8,7 +8,6 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.apiserver_storage import awaits_members
-from etcdscope.detect.facts.follower_links import link_in_doubt
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.logins import seconds_without_login
 from etcdscope.detect.facts.nodes import apiservers
@@ -16,15 +15,17 @@ from etcdscope.detect.facts.replication import count_lag_episodes, replication_l
 from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.kubernetes.apiserver_cache import cached_revision
 from etcdscope.detect.status.cluster import no_member_serves, voters_agree
+from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import PLANNED, status
 from etcdscope.detect.status.voters import voters
-from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS
+from etcdscope.diagnose.causes import DISTURBING, NETWORK, SYMPTOMS
 from etcdscope.diagnose.sentence import HEALTHY
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity, Subject
 from etcdscope.model.incident import Level, Verdict, needing_attention
 from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
+from etcdscope.model.links import Link, link_of
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
@@ -79,6 +80,8 @@ KUBERNETES_NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
 SYMPTOM_TIMEOUT, MEMBER_LISTS_TIMEOUT = 12.0, 20.0
 # Packet loss comes in bursts, and a follower must fall behind several times.
 UNSERVED_TIMEOUT: Final = 25.0
+# A cut between followers shows after four keepalives, and beside another fault after more.
+LINK_TIMEOUT: Final = 16.0
 # On slow disks a login takes seconds. It is tried three times within this time.
 LOGIN_TIMEOUT: Final = 16.0
 # TCP resends a lost packet after 0.2 s at the earliest. One such read may be chance.
@@ -103,15 +106,33 @@ def symptom_timeout(state: State, observe: float) -> float | None:
         return MEMBER_LISTS_TIMEOUT
     if any(awaits_members(window, endpoint) for endpoint in apiservers(window)):
         return SYMPTOM_TIMEOUT
-    if observe >= LOOK_SECONDS and (timeout := _unexplained_timeout(state)):
+    timeout = _unexplained_timeout(state) if observe >= LOOK_SECONDS else None
+    if link_in_doubt(state):
+        return max(timeout or 0.0, LINK_TIMEOUT)
+    if timeout or needing_attention(state.incidents):
         return timeout
-    if needing_attention(state.incidents):
-        return None
     is_slow = any(
         _reads_wait(window, voter) or _applies_nothing(window, voter) for voter in responding
     )
-    is_suspect = is_slow or _cache_is_ahead(window, responding) or link_in_doubt(window)
+    is_suspect = is_slow or _cache_is_ahead(window, responding)
     return SYMPTOM_TIMEOUT if is_suspect else None
+
+
+def link_in_doubt(state: State) -> bool:
+    """Return whether keepalives or messages are missing, and no incident says on which link."""
+    links = network(state.window)
+    subjects = [one.subject for one in state.incidents if one.cause in NETWORK]
+    troubled = (
+        link_of(*direction)
+        for direction, one in links.directions.items()
+        if one.is_silent or one.delays
+    )
+    unnamed = (link for link in troubled if not any(_is_about(one, link) for one in subjects))
+    return bool(links.short_of_peers or links.blame.candidates) or any(unnamed)
+
+
+def _is_about(subject: Subject, link: Link) -> bool:
+    return all(map(subject.touches, link)) if subject.to else subject.name in link
 
 
 def _unexplained_timeout(state: State) -> float | None:

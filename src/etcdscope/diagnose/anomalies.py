@@ -8,6 +8,7 @@ from etcdscope.detect.facts.cpu import SLOW_READ_SECONDS, SLOW_RESPONSE_SECONDS
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.sources import DENIED
+from etcdscope.detect.status.links import network
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
@@ -43,6 +44,7 @@ def anomalies(window: Window) -> Iterator[Hashable]:
     for key, target in window.targets.items():
         if target.failure not in NON_TRIGGERING_FAILURES and target.source not in IGNORED_SOURCES:
             yield "no answer", key
+    yield from (("misses keepalives", member) for member in network(window).short_of_peers)
     leader_id = leader(window)
     for m in window.members:
         if not m.is_learner and window.number(m.id, LINEARIZABLE_OK) == 0:

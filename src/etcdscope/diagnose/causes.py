@@ -98,13 +98,27 @@ def subjects_match(where: Where, cause: Subject, effect: Subject) -> bool:
         return cause == effect
     if where is Where.WITHIN:
         return cause in (effect, CLUSTER)
+    if _are_different_links(cause, effect):
+        return False
     return effect == CLUSTER or effect.touches(cause.name) or cause.touches(effect.name)
+
+
+def _are_different_links(first: Subject, second: Subject) -> bool:
+    return bool(first.to and second.to) and {first.name, first.to} != {second.name, second.to}
 
 
 def subjects_overlap(first: Subject, second: Subject) -> bool:
     """Return whether two subjects have a member in common."""
     ends = (second.name, second.to)
     return CLUSTER in (first, second) or any(first.touches(end) for end in ends if end)
+
+
+def concern_same_place(first: tuple[str, Subject], second: tuple[str, Subject]) -> bool:
+    """Loss follows its member from leader to leader, but a cut stays on its own link."""
+    is_cut = first[0] in CUT or second[0] in CUT
+    if is_cut and _are_different_links(first[1], second[1]):
+        return False
+    return subjects_overlap(first[1], second[1])
 
 
 def may_take_quorum(cause: str) -> bool:

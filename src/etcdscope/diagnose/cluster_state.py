@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 from math import isfinite
 
-from etcdscope.detect.facts.follower_links import cut_follower_links
 from etcdscope.detect.facts.hashes import confirmed_minority, latest_hash_comparison
 from etcdscope.detect.facts.keyspace import keyspace_digest
 from etcdscope.detect.facts.kubernetes_use import kubernetes_use, serves_kubernetes
@@ -12,6 +11,7 @@ from etcdscope.detect.facts.locations import location_of, pid_of
 from etcdscope.detect.facts.peer_certificates import peer_certificate_fault
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.replication import CATCH_UP_ENTRIES
+from etcdscope.detect.status.links import network
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
@@ -48,7 +48,7 @@ def cluster_state(window: Window) -> ClusterState:
         compacted_revision=_highest(window.number(m.id, COMPACT_REVISION) for m in members),
         old_revision=_old_revision(window),
         kubernetes=_stores_kubernetes(window),
-        links=FollowerLinks(cut_follower_links(window)),
+        links=FollowerLinks(network(window).cut),
         data_agrees=_data_agrees(window),
     )
 
@@ -56,7 +56,7 @@ def cluster_state(window: Window) -> ClusterState:
 def voting(window: Window) -> Voting:
     """Return what the margin depends on, without the cost of the whole state."""
     working, wrong = frozenset(voters(window).available), frozenset(_with_wrong_data(window))
-    return Voting(len(window.voters), working, wrong, cut_follower_links(window))
+    return Voting(len(window.voters), working, wrong, network(window).cut)
 
 
 def _stores_kubernetes(window: Window) -> bool | None:

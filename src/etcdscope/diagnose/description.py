@@ -53,7 +53,6 @@ class Context:
     recovering: Mapping[str, str] = field(default_factory=dict)  # by member: the remaining effect
     interval: float = 0.0  # the scrape interval in seconds, if the data comes from Prometheus
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
-    leader: str = ""  # its id, if one is known
     record: ServiceRecord = field(default_factory=ServiceRecord)
     has_critical: bool = False  # some incident was critical at the last evaluation
     # Returns what a cause can do now, given its finding and its effects.

@@ -11,13 +11,13 @@ from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.recovery import recovering_members
 from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.detect.service.record import advanced_record
 from etcdscope.detect.status.cluster import failing_voters
+from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import statuses
 from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
 from etcdscope.diagnose.causes import LOSSY
@@ -189,7 +189,7 @@ def diagnose(
     """Do the rest of ``step``, for a caller that needs the window to choose the scope."""
     if not scope.depth.runs_detectors:
         if scope.depth is Depth.VERDICT:
-            window = replace(window, statuses=statuses(window))
+            window = replace(window, statuses=statuses(window), network=network(window))
             state = replace(state, verdict=verdict(window, state.incidents, state.limits))
         return replace(state, window=replace(window, memo=None)), []
     persisted = persist(_restored_state(readings) or window.persisted, window)
@@ -199,7 +199,8 @@ def diagnose(
     if (fillers, closures) != (persisted.fillers, persisted.closures):
         window = replace(window, persisted=replace(persisted, fillers=fillers, closures=closures))
     since = unknown_since(state, window)
-    window = replace(window, unknown_since=since, statuses=statuses(window))
+    window = replace(window, statuses=statuses(window), network=network(window))
+    window = replace(window, unknown_since=since)
     record = advanced_record(window, record_needed_since(o.incident for o in state.tracking.open))
     window = replace(window, persisted=replace(window.persisted, record=record))
     return _evaluate(state, window, scope)
@@ -392,7 +393,6 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         recovering=recovering_members(window),
         interval=window.interval,
         wrong_data=members_with_wrong_data(window, state.tracking),
-        leader=leader(window),
         record=window.persisted.record,
         has_critical=any(o.incident.severity is Severity.CRITICAL for o in state.tracking.open),
         risks=partial(risks, window),

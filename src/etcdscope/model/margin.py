@@ -1,18 +1,12 @@
 """How many voters a cluster can lose. Screens and operations all ask here."""
 
-from collections.abc import Iterable
 from itertools import combinations
 
 from msgspec import Struct
 
 from etcdscope.model.cluster import quorum
+from etcdscope.model.links import Link, links_among
 from etcdscope.model.records import replace
-
-Link = tuple[str, str]  # the ids of two members, in sorted order
-
-
-def links_among(members: Iterable[str]) -> frozenset[Link]:
-    return frozenset(combinations(sorted(members), 2))
 
 
 class FollowerLinks(Struct, frozen=True):

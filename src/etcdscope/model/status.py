@@ -71,12 +71,23 @@ class Sighting(Struct, frozen=True):
     heard: bool | None = None
 
 
+class Absence(Struct, frozen=True):
+    """A time in which a member did not respond. ``until`` is the present while that goes on."""
+
+    since: float = -inf
+    until: float = -inf
+
+    @property
+    def seconds(self) -> float:
+        return self.until - self.since if self.until > self.since else 0.0
+
+
 class MemberStatus(Struct, frozen=True, kw_only=True):
     """The status of a member at the time ``at``. Times are Unix seconds.
 
     ``since``: when its condition began. ``seen``: the latest evidence. ``stale``: that evidence is
     too weak to change the condition, which is therefore remembered and not observed.
-    ``responds``: it answers etcdscope, or Prometheus.
+    ``responds``: it answers etcdscope, or Prometheus. ``away``: when it last did not.
     ``unserved_since``: since when it has completed no request.
     ``impaired_since``: since when it has not served well. A new condition does not reset this, nor
     does a pause of a few seconds, but the end of planned work does. ``impaired_at``: when it last
@@ -89,6 +100,7 @@ class MemberStatus(Struct, frozen=True, kw_only=True):
     seen: Sighting = Sighting(Indication.NOT_ASKED)
     stale: bool = False
     responds: bool = False
+    away: Absence = Absence()
     service: Service = Service.UNKNOWN
     unserved_since: float = inf
     impaired_since: float = inf

@@ -2,51 +2,84 @@
 
 import asyncio
 import re
+from collections.abc import Mapping
 from typing import Final
 
-from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID, StreamCounters, follower_links
+from etcdscope.detect.facts.arrivals import (
+    KEEPALIVE_SENDER_ID,
+    USUAL_PERIOD,
+    Period,
+    Scrape,
+    Scrapes,
+    keepalive_period,
+    pair_bytes,
+)
+from etcdscope.detect.status.blame import blame
+from etcdscope.detect.status.directions import flows, sample
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.margin import FollowerLinks, links_among
+from etcdscope.model.links import Link, both_ways, link_of, links_among
+from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.operations.member_probe import METRICS_SECONDS, MetricsReader, parse_metrics
 
 MAX_SECONDS: Final = 20.0
+# A raised --raft-read-timeout makes keepalives rarer.
+MAX_SECONDS_WITH_RARE_KEEPALIVES: Final = 45.0
 SCRAPE_SECONDS: Final = 0.4
-# Older scrapes are dropped, so that a link that fails or returns meanwhile gets a clear answer.
-SPAN_SECONDS: Final = 12.0
 # The metrics of a member count as unreadable after so many failed scrapes in a row.
 MAX_FAILURES: Final = 2
 _COUNTER: Final = re.compile(
     rb'\netcd_network_peer_(sent|received)_bytes_total\{\w+="([0-9a-f]{1,16})"\}'
     rb" (\d{1,20}(?:\.\d+)?(?:e\+\d\d)?)(?=\s)"
 )
+_INACTIVE: Final = re.compile(rb'\netcd_network_active_peers\{[^}]*Remote="([0-9a-f]{1,16})"\} 0\s')
 
 
 async def measure_links(
     cluster: ClusterState, read_metrics: MetricsReader, clock: Clock
 ) -> FollowerLinks:
     """Return once all links that can be seen are known, usually in 2 to 4 s."""
-    followers = _followers(cluster)
-    running = sum(not member.down for member in cluster.members)
-    scrapes: dict[str, list[StreamCounters]] = {member.id: [] for member in followers}
+    running = [member for member in cluster.members if not member.down]
+    followers = links_among(member.id for member in _followers(cluster))
+    scrapes: dict[str, list[Scrape]] = {member.id: [] for member in running}
     failures = dict.fromkeys(scrapes, 0)
 
     async def scrape(member: MemberFacts) -> None:
         counters = await _scrape(member, read_metrics, clock)
         failures[member.id] = 0 if counters else failures[member.id] + 1
-        if counters:
-            recent = (one for one in scrapes[member.id] if one.at > counters.at - SPAN_SECONDS)
-            scrapes[member.id] = [*recent, counters]
+        scrapes[member.id] += [counters] if counters else []
 
-    deadline = clock.now() + MAX_SECONDS
+    began = clock.now()
     while True:
-        readable = [member for member in followers if failures[member.id] < MAX_FAILURES]
-        links = follower_links(scrapes, running)
-        if links.unseen.isdisjoint(links_among(m.id for m in readable)) or clock.now() >= deadline:
+        readable = [member for member in running if failures[member.id] < MAX_FAILURES]
+        period = keepalive_period(scrapes)
+        links = follower_links(scrapes, period, followers)
+        seconds = MAX_SECONDS if period == USUAL_PERIOD else MAX_SECONDS_WITH_RARE_KEEPALIVES
+        is_known = links.unseen.isdisjoint(links_among(member.id for member in readable))
+        if is_known or clock.now() - began >= seconds:
             return links
         await asyncio.gather(clock.sleep(SCRAPE_SECONDS), *map(scrape, readable))
+
+
+def follower_links(
+    scrapes: Mapping[str, Scrapes], period: Period, followers: frozenset[Link]
+) -> FollowerLinks:
+    """Return the state of these links, by the same rules as the agent's status of the links."""
+    measured = sample(scrapes, flows(scrapes), period).measured()
+    found = blame(measured)
+    blamed = frozenset(filter(found.cuts, followers))
+    cut = frozenset(link for link in blamed if measured.working.isdisjoint(both_ways(link)))
+    suspect = (found.candidates & followers) | (blamed - cut)
+    is_blamed = bool(found.links or found.cut_off or found.candidates)
+    unknown = {
+        link_of(*direction)
+        for member in measured.members
+        for direction in measured.open_to(member)
+        if not is_blamed or len(set(measured.unheard.get(member, (0, 1)))) > 1
+    }
+    return FollowerLinks(cut, suspect, (followers & unknown) - cut - suspect)
 
 
 def with_links(
@@ -62,9 +95,7 @@ def _followers(cluster: ClusterState) -> list[MemberFacts]:
     return [m for m in cluster.members if m.healthy and m.id != cluster.leader_id]
 
 
-async def _scrape(
-    member: MemberFacts, read_metrics: MetricsReader, clock: Clock
-) -> StreamCounters | None:
+async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock) -> Scrape | None:
     began = clock.now()
     try:
         async with asyncio.timeout(METRICS_SECONDS):
@@ -75,7 +106,11 @@ async def _scrape(
     found = {(kind, peer.decode()): float(value) for kind, peer, value in _COUNTER.findall(page)}
     if not found or parse_metrics(page).member_id not in ("", member.id):
         return None
-    sent = {peer: value for (kind, peer), value in found.items() if kind == b"sent"}
-    # The series appears with the first heartbeat.
-    received = found.get((b"received", KEEPALIVE_SENDER_ID), 0.0)
-    return StreamCounters(began + half, received, sent, half)
+    sent, received = (
+        {peer: value for (kind, peer), value in found.items() if kind == wanted}
+        for wanted in (b"sent", b"received")
+    )
+    keepalives = received.pop(KEEPALIVE_SENDER_ID, 0.0)  # the series appears with the first one
+    inactive = frozenset(peer.decode() for peer in _INACTIVE.findall(page))
+    size = pair_bytes(member.version)
+    return Scrape(began + half, keepalives, received, sent, inactive, half, size)

@@ -21,6 +21,8 @@ from etcdscope.model.timeseries.window import Window, cached_per_window
 READ_IN_FLIGHT_SECONDS = 1.0
 # This covers three polls through a pod, which are 2 s apart, and is longer than an election.
 POD_CONFIRMATION_SECONDS = 3.5
+# An isolated leader steps down within two election timeouts.
+STEP_DOWN_SECONDS = 6.0
 
 
 def leader_signal(window: Window, member: str) -> Signal:
@@ -135,6 +137,10 @@ def leader_changes(window: Window, over: float) -> list[tuple[float, str, str]]:
                     by_term[term] = (point.at, str(point.value))
     leaders = [by_term[term] for term in sorted(by_term)]
     return [(new[0], old[1], new[1]) for old, new in pairwise(leaders)]
+
+
+def was_recently_leader(window: Window, member: str) -> bool:
+    return "leader" in window.values(member, RAFT_STATE, over=STEP_DOWN_SECONDS)
 
 
 def has_quorum(window: Window, member: str, since: float) -> bool:

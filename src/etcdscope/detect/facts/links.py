@@ -9,41 +9,29 @@ Measured on etcd 3.5.30 with three members and sixty puts a second:
   match index on the leader stands still for ten seconds, until it sends replies as POST requests.
 """
 
-from itertools import pairwise, takewhile
+from itertools import takewhile
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.cpu import is_cpu_starved
-from etcdscope.detect.facts.leader import followed_for
-from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
 from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.replication import (
     LAG_EPISODE_LOOKBACK_SECONDS,
     count_lag_episodes,
-    receives_in_time,
 )
-from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
     PROGRESS_MATCH,
     RAFT_COMMIT,
-    RAFT_LEAD,
     TCP_RETRANSMITTED,
     TCP_SENT,
-    WAL_FSYNC,
 )
-from etcdscope.model.timeseries.measurements import Measurements, Quantile, Unknown
+from etcdscope.model.timeseries.measurements import Measurements, Unknown
 from etcdscope.model.timeseries.series import Series
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A reply may be in flight, so one unacknowledged entry does not indicate loss. Two may.
 MIN_UNACKNOWLEDGED_ENTRIES = 2.0
-# A new leader does not know the followers' indexes until they reply.
-MIN_LEADERSHIP_SECONDS = 5.0
-# While replies are missing, a healthy follower shows this many commit indexes and fsyncs.
-MIN_PROGRESS_SAMPLES = 3
-FAST_FSYNC_SECONDS = 0.1
 # Heartbeats arrive ten times a second; over a lossy link some arrive in any three seconds.
 LINK_SILENCE_SECONDS = 2.4
 TEST_MTU = Step(
@@ -72,12 +60,6 @@ RETRANSMIT_OUTLIER_FACTOR = 3.0
 # processes, starved CPUs, full disks and thousands of watches. A follower with 25 % loss
 # retransmitted 4 to 18 %.
 CLEAN_RETRANSMIT_RATIO = 0.005
-# After a repair, one end may reconnect at once and the other only at TCP's next retry. That took
-# 14 s on etcd 3.5.
-LINK_RECONNECT_SECONDS = 20.0
-# TCP doubles its retry interval up to two minutes: after a cut of 150 s a follower had no leader
-# for 65 s more.
-MAX_TCP_BACKOFF_SECONDS = 120.0
 
 
 class LinkSilence(Struct, frozen=True):
@@ -130,29 +112,6 @@ def has_unacknowledged_entries(window: Window, leader_id: str, member: str) -> b
     commit = window.number(member, RAFT_COMMIT)
     match = window.number(leader_id, PROGRESS_MATCH, member)
     return commit is not None and match is not None and commit - match >= MIN_UNACKNOWLEDGED_ENTRIES
-
-
-@cached_per_window
-def was_disconnected(window: Window, member: str, over: float) -> bool:
-    """Return whether the member was leaderless or unresponsive for longer than loss explains."""
-    points = window.points(member, RAFT_LEAD, over=over + LINK_CUT_SECONDS)
-    following_at = (p.at for p in points if p.value not in ("", member))
-    times = (*(p.at for p in points[:1]), *following_at, window.now)
-    return any(b - a > LINK_CUT_SECONDS for a, b in pairwise(times))
-
-
-def in_tcp_backoff(window: Window, member: str, at: float) -> bool:
-    """Return whether the member's connections may still have been in TCP backoff at that time.
-
-    TCP doubles the interval between retries, so after a cut it may wait as long as the cut lasted.
-    """
-    points = window.points(member, RAFT_LEAD)
-    had_leader_at = [*(p.at for p in points[:1]), *(p.at for p in points if p.value != "")]
-    return any(
-        end - start > LINK_CUT_SECONDS
-        and start <= at <= end + min(end - start, MAX_TCP_BACKOFF_SECONDS)
-        for start, end in pairwise(had_leader_at)
-    )
 
 
 @cached_per_window
@@ -210,32 +169,3 @@ def tcp_is_clean(window: Window, members: tuple[str, ...]) -> bool:
         if retransmitted >= max(MIN_RETRANSMITTED_SEGMENTS, CLEAN_RETRANSMIT_RATIO * sent):
             return False
     return True
-
-
-def replies_lost(window: Window, leader_id: str, member: str) -> bool:
-    """Return whether a healthy follower receives entries, but none of its replies arrive.
-
-    With a hung disk the leader sees the same, but then no fsync completes.
-    """
-    if not has_unacknowledged_entries(window, leader_id, member):
-        return False
-    commits = window.numbers(member, RAFT_COMMIT, over=LINK_SILENCE_SECONDS)
-    stable_leader = all(
-        followed_for(window, m, leader_id, MIN_LEADERSHIP_SECONDS) for m in (leader_id, member)
-    )
-    if not stable_leader or len(set(commits)) < MIN_PROGRESS_SAMPLES:
-        return False
-    silence = link_silence(window, leader_id, member)
-    if loses_packets(window, leader_id, member) or not receives_in_time(
-        window, leader_id, member, LINK_SILENCE_SECONDS
-    ):
-        return False  # over a lossy link TCP may be silent for as long
-    fsyncs = Measurements(window, member).quantile(WAL_FSYNC, 0.9, over=LINK_SILENCE_SECONDS)
-    return (
-        silence.to_leader >= LINK_SILENCE_SECONDS > silence.to_member
-        and isinstance(fsyncs, Quantile)
-        and fsyncs.count >= MIN_PROGRESS_SAMPLES
-        and fsyncs.value < FAST_FSYNC_SECONDS
-        and not is_cpu_starved(window, member)
-        and graceful_shutdown_age(window, member, within=20.0) is None
-    )

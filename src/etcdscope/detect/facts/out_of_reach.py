@@ -4,21 +4,24 @@ In k0s, for example, every member advertises the same loopback URL. The silence 
 no evidence, because nobody has asked it.
 """
 
+from etcdscope.detect.facts.arrivals import (
+    JITTER_SECONDS,
+    flow,
+    keepalive_period,
+    peers_heard,
+)
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
+from etcdscope.detect.facts.peer_traffic import scrapes_of
 from etcdscope.detect.facts.reachability import PeerReachability
-from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID, SCRAPE_TOLERANCE_SECONDS, rate_span
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     HAS_LEADER,
     LINEARIZABLE_OK,
-    PEER_RECEIVED_BYTES,
-    PEER_SENT_BYTES,
     PROCESS_START,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import is_local
-from etcdscope.model.timeseries.measurements import Measurements, Unknown
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A member that has just started connects to its peers within this time.
@@ -68,36 +71,17 @@ def _open_streams(window: Window, peer: str) -> list[str]:
 
 
 def _is_heard(window: Window, peer: str, member: str) -> bool | None:
-    """Return whether data arrives from the member. A stream to a frozen one stays open.
-
-    Followers send each other only keepalives, which etcd sums over all senders. The peer sends them
-    at the same rate, so what it sends to a silent member is the share of one sender.
-    """
-    counters, span = Measurements(window, peer), rate_span(window) - SCRAPE_TOLERANCE_SECONDS
-    streams = _open_streams(window, peer)
-    over = window.now - window.columns(peer, HAS_LEADER).newest.at + span
-    senders = [m for m in streams if _has_sent(window, peer, m, over)]
-    if member in senders:
-        return True
-    keepalives = counters.growth(PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=over)
-    share = counters.rate(PEER_SENT_BYTES, member, over=over)
-    # If nobody is heard, it may be the peer that is cut off.
-    if not senders or isinstance(keepalives, Unknown) or keepalives.seconds < span:
+    """Return whether data arrives from the member. A stream to a frozen one stays open."""
+    streams, scrapes = _open_streams(window, peer), scrapes_of(window, peer)
+    if not scrapes:
         return None
-    if not share:  # with 0, the stream takes no more data
-        return None if isinstance(share, Unknown) else False
-    heard = round(keepalives.rate / share)
-    return True if heard >= len(streams) else False if heard <= len(senders) else None
-
-
-def _has_sent(window: Window, peer: str, member: str, over: float) -> bool:
-    """Return whether a raft message has arrived. The series appears with the first one."""
-    times = window.columns(peer, PEER_RECEIVED_BYTES, member).times
-    scrapes = window.columns(peer, HAS_LEADER).times
-    appeared = bool(times) and times[0] > scrapes[0] and times[0] >= window.now - over
-    return appeared or bool(
-        Measurements(window, peer).increase(PEER_RECEIVED_BYTES, member, over=over)
-    )
+    all_scrapes = {peer: scrapes, **dict.fromkeys(streams, ())}
+    heard = peers_heard(scrapes, len(streams), keepalive_period(all_scrapes), JITTER_SECONDS)
+    senders = [m for m in streams if flow(all_scrapes, m, peer).heard_by == scrapes[-1].at]
+    if member in senders or heard.at_least >= len(streams):
+        return True
+    # If nobody is heard, it may be the peer that is cut off.
+    return False if 0 < heard.at_most <= len(senders) else None
 
 
 def awaits_keepalives(window: Window) -> bool:
@@ -106,8 +90,3 @@ def awaits_keepalives(window: Window) -> bool:
         is_out_of_reach(window, m.id) and peer_connections(window, m.id) == PeerReachability()
         for m in window.voters
     ) and any(window.fresh(m.id, HAS_LEADER) for m in window.members)
-
-
-def is_seen_by_peers(window: Window, member: str) -> bool:
-    """Return whether the member is out of reach, and a responding member is connected to it."""
-    return is_out_of_reach(window, member) and bool(peer_connections(window, member).reached)

@@ -11,12 +11,12 @@ from math import ceil, floor
 from msgspec import Struct
 
 from etcdscope.detect.facts.agent_lag import longest_lag
+from etcdscope.detect.facts.arrivals import KEEPALIVE_SENDER_ID
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.replication import MIN_LAG_SECONDS, was_behind
-from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     ACTIVE_PEERS,

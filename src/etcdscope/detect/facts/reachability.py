@@ -3,10 +3,6 @@
 The leader and each follower exchange heartbeats ten times a second, so the bytes received from a
 living peer grow every second. ``etcd_network_active_peers`` notices a closed socket at once, but
 silence only after rafthttp's read timeout of 5 s.
-
-A follower without leader sends pre-vote requests to its peers, 49 bytes about once a second;
-otherwise followers send each other nothing (measured on etcd 3.5.30). So the counter of a follower
-shows whether such requests still arrive.
 """
 
 from collections.abc import Sequence
@@ -16,9 +12,8 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.distance import travel_time
-from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.leader import leader, leader_signal
-from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS, others_responding, responds
+from etcdscope.detect.facts.liveness import others_responding, responds
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -26,11 +21,9 @@ from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
     PROGRESS_MATCH,
     RAFT_LEAD,
-    RAFT_STATE,
     RAFT_TERM,
 )
 from etcdscope.model.timeseries.measurements import Growth, Measurements
-from etcdscope.model.timeseries.series import Point, Series
 from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 
 # Two scrapes closer together than this cannot show that heartbeats stopped.
@@ -46,8 +39,6 @@ IN_FLIGHT_SECONDS = 0.05
 LINK_CUT_SECONDS = 8.0
 # Every stream from a peer carries a keepalive each 1.7 s.
 TWO_KEEPALIVES_SECONDS = 3.8
-# A leaderless member requests votes every one or two election timeouts.
-CAMPAIGN_ELECTION_TIMEOUTS = 3.0
 
 
 class PeerReachability(Struct, frozen=True):
@@ -247,84 +238,9 @@ def _acknowledged(window: Window, leader_id: str, follower: str, since: float) -
     return any(newer > older for older, newer in pairwise((*before, *after)))
 
 
-@cached_per_window
-def peer_receives_from(
-    window: Window, peer: str, member: str, leader_id: str, isolation: NotFollowing
-) -> bool | None:
-    """Return whether the peer still receives from a leaderless member, or None if unknown."""
-    scrapes = _scrape_times(window, peer)
-    before = [
-        at for at in scrapes if isolation.since - MAX_SCRAPE_GAP_SECONDS <= at <= isolation.since
-    ]
-    if (
-        peer == leader_id
-        or not before
-        or not _none_campaigned(window, (peer, member), leader_id, isolation.since)
-    ):
-        increase = received_growth(window, peer, member, isolation.since + MAX_RESPONSE_GAP_SECONDS)
-        return None if increase is None else increase > 0
-    if scrapes[-1] <= isolation.since:
-        return None
-    received = window.points(peer, PEER_RECEIVED_BYTES, member)
-    old_bytes, new_bytes = _counter_at(received, before[-1]), _counter_at(received, scrapes[-1])
-    if old_bytes is None or new_bytes is None:
-        return None
-    if new_bytes > old_bytes:
-        return True
-    return False if scrapes[-1] > isolation.first_seen_at + IN_FLIGHT_SECONDS else None
-
-
-@cached_per_window
-def seconds_since_reconnect(window: Window, peer: str, member: str, since: float) -> float | None:
-    """Return for how many seconds the peer has received from the member again after a cut.
-
-    ``since``: when the member lost its leader. None if the peer received from it all along.
-    """
-    points = window.points(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)
-    if points and len(points) == len(window.points(peer, PEER_RECEIVED_BYTES, member)):
-        # The counter appears with the first message, and two followers may not have exchanged any.
-        empty = (Point(at, 0.0) for at in _scrape_times(window, peer) if since <= at < points[0].at)
-        points = (*empty, *points)
-    received_at = points[0].at if points else since  # earlier traffic is unknown
-    resumed_at = None
-    for older, newer in pairwise(points):
-        if newer.value != older.value:
-            # Traffic may have been continuous between two polls that are far apart.
-            if (
-                older.at - received_at
-                > CAMPAIGN_ELECTION_TIMEOUTS * election_timeout(window, member)[0]
-            ):
-                resumed_at = newer.at
-            received_at = newer.at
-    return None if resumed_at is None else window.now - resumed_at
-
-
-def _none_campaigned(
-    window: Window, members: tuple[str, ...], leader_id: str, until: float
-) -> bool:
-    """Return whether all these members followed the leader just before, and none campaigned."""
-    for member in members:
-        points = window.points(member, RAFT_LEAD)
-        before = [p.value for p in points if until - MAX_SCRAPE_GAP_SECONDS - 1.0 <= p.at <= until]
-        if not before or set(before) != {leader_id}:
-            return False
-        states = window.points(member, RAFT_STATE)
-        if any(p.value == "leader" for p in states if p.at > until - MAX_SCRAPE_GAP_SECONDS - 1.0):
-            return False
-    return True
-
-
 def _scrape_times(window: Window, member: str) -> tuple[float, ...]:
     """Return when the member's metrics were read; a peer that sent nothing yet has no series."""
     keys = window.keys(member, PEER_RECEIVED_BYTES)
     return tuple(
         sorted({p.at for k in keys for p in window.points(member, PEER_RECEIVED_BYTES, k)})
     )
-
-
-def _counter_at(points: Series, at: float) -> float | None:
-    """Return the counter at a scrape; 0 before the series began, None if it is missing."""
-    if not points or points[0].at > at:
-        return 0.0
-    value = next((p.value for p in points if p.at == at), None)
-    return float(value) if isinstance(value, (int, float)) else None

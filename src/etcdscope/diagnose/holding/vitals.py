@@ -22,8 +22,8 @@ from etcdscope.diagnose.causes import (
     ONE_INCIDENT_PER_CLUSTER,
     UNREACHABLE,
     VITAL_SIGN_OF,
+    concern_same_place,
     explanations_for,
-    subjects_overlap,
 )
 from etcdscope.diagnose.holding.case import Held, Undetected
 from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
@@ -92,7 +92,8 @@ def member_still_fails(case: Undetected) -> Held | None:
     window, track, subject = case.window, case.track, case.incident.subject
     if case.incident.cause not in NETWORK or track is None or not case.was_present:
         return None
-    if any(f.detector in NETWORK and subjects_overlap(f.subject, subject) for f in case.findings):
+    of_network = (finding.key for finding in case.findings if finding.detector in NETWORK)
+    if any(concern_same_place(key, case.open.cause) for key in of_network):
         return None
     lossy = case.incident.cause in LOSSY
     failing = [

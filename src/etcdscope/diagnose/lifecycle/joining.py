@@ -28,6 +28,7 @@ from etcdscope.diagnose.causes import (
     STORAGE,
     SYMPTOMS,
     UNREACHABLE,
+    concern_same_place,
     explanations_for,
     subjects_overlap,
 )
@@ -290,7 +291,7 @@ def _is_expected(case: Case) -> bool:
     finding, incident = case.finding, case.incident
     if incident.severity is Severity.INFO and not case.planned:
         return False  # an INFO incident, such as disabled pre-vote, may stay open indefinitely
-    if incident.cause not in DISTURBING or not subjects_overlap(finding.subject, incident.subject):
+    if incident.cause not in DISTURBING or not concern_same_place(finding.key, incident.fault):
         return False
     if finding.detector in DURING_RECOVERY:
         # Over a bad link a member is always catching up, because entries arrive in bursts.

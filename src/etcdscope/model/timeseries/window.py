@@ -19,6 +19,7 @@ from msgspec import Struct, field
 from etcdscope.model.cluster import Member, quorum
 from etcdscope.model.finding import Evidence
 from etcdscope.model.knowledge.grace import Grace
+from etcdscope.model.links import Network
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import TargetHealth, Value
 from etcdscope.model.roster import RosterEntry, updated_roster
@@ -97,6 +98,7 @@ class Window(Struct, frozen=True):
     ``unknown_since``: since when there has been neither evidence of health nor an incident.
     ``grace``: how long gracefully stopped members may stay down.
     ``statuses``: by member id, as of the last evaluation. ``detect/status/`` advances them.
+    ``network``: likewise, the status of the links.
     ``runs_in``: the platform that the user has named.
     ``has_backup_files``: the user has named backups, even if their first check has not ended yet.
     """
@@ -115,6 +117,7 @@ class Window(Struct, frozen=True):
     unknown_since: float | None = None
     grace: Grace = field(default_factory=Grace)
     statuses: Mapping[str, MemberStatus] = field(default_factory=dict)
+    network: Network = field(default_factory=Network)
     runs_in: str = ""
     has_backup_files: bool = False
 

@@ -7,11 +7,13 @@ from msgspec.structs import asdict
 
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.round_trips import peer_rtt
+from etcdscope.detect.status.links import network
 from etcdscope.diagnose.causes import CUT, ISOLATED, LOSSY
 from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Member
 from etcdscope.model.incident import Incident, MemberState, Verdict
+from etcdscope.model.links import LinkState, link_of
 from etcdscope.model.signal import Signal
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.timeseries.measurements import Measurements, or_none
@@ -196,13 +198,20 @@ def _link(
 def _condition_of_link(
     window: Window, near: str, far: str, incidents: Iterable[Incident]
 ) -> LinkWord:
-    for causes, word in _LINKS:
+    links = network(window)
+    one, reverse = links.direction(near, far), links.direction(far, near)
+    is_blamed = links.blame.cuts(link_of(near, far))
+    if one.state is LinkState.RECONNECTING or (is_blamed and one.is_silent):
+        return "one-way" if reverse.state is LinkState.WORKING else "cut"
+    for causes, word in () if is_blamed else _LINKS:
         for incident in incidents:
             subject = incident.subject
             ends = {near, far} == {subject.name, subject.to}
             # Delay and loss affect both directions, a one-way cut only one.
             if incident.cause in causes and ends and (word != "one-way" or subject.name == near):
                 return word
+    if one.state in (LinkState.LOSSY, LinkState.WORKING):
+        return "lossy" if one.state is LinkState.LOSSY else "ok"
     active = window.number(near, signals.ACTIVE_PEERS, far)
     if active is None or not responds(window, near):
         return "unknown"

@@ -5,7 +5,7 @@ seconds but still advances. Over a cut link it stops. A slow disk also makes it 
 follower's fsyncs are slow.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
 from statistics import median
 
@@ -13,12 +13,10 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_m
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.cpu import is_cpu_overloaded, is_cpu_starved
 from etcdscope.detect.facts.disk import has_slow_fsyncs
-from etcdscope.detect.facts.late_keepalives import keepalive_bursts
-from etcdscope.detect.facts.leader import followed_for, leader, leader_changes
+from etcdscope.detect.facts.leader import followed_for, leader
 from etcdscope.detect.facts.links import (
     LINK_SILENCE_SECONDS,
     LOSSY_RETRANSMIT_RATIO,
-    RETRANSMIT_OUTLIER_FACTOR,
     RUNBOOK,
     has_unacknowledged_entries,
     is_retransmit_outlier,
@@ -44,7 +42,8 @@ from etcdscope.detect.facts.round_trips import MIN_READ_SAMPLES, ROUND_TRIP_LOOK
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receives_less
 from etcdscope.detect.observed import observed
-from etcdscope.detect.status.members import statuses
+from etcdscope.detect.status.delays import stalls_of
+from etcdscope.detect.status.links import network
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -55,6 +54,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.links import Link, LinkState, link_of
 from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     LIVENESS,
@@ -66,7 +66,6 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
-from etcdscope.model.status import Condition
 from etcdscope.model.text.formatting import duration
 from etcdscope.model.timeseries.window import Window
 
@@ -93,7 +92,8 @@ MIN_READ_DELAY_SECONDS = 0.1
 MAX_FIRST_ARRIVAL_SECONDS = 3.0
 # A lossy link counts as cut once it has carried no traffic in either direction for this long.
 MAX_STALL_SECONDS = 20.0
-BACKLOG_LOOKBACK_SECONDS = 45.0
+# So many lossy links of one member are its fault, even if it has more.
+MAX_LINKS_OF_ONE_FAULT = 3
 # The removal of an unreachable member can stop replication to the others for this long. Their hosts
 # also retransmit to the removed one, so that the stall looks like packet loss.
 REMOVAL_STALL_SECONDS = 5.0
@@ -105,7 +105,7 @@ REMOVAL_STALL_SECONDS = 5.0
     needs=(RAFT_LEAD,),
     limits={
         "flips": 2,  # how often the follower lost its leader
-        "backlogs": 2,  # how often delayed keepalives reached a member that has no leader
+        "backlogs": 2,  # how often messages arrived in a late burst
         "falls": 3,  # how often the follower fell behind and caught up
     },
     hysteresis={"falls": 2 / 3},
@@ -128,10 +128,9 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              bursts, or lags again and again; or the follower loses its leader again and again. Its
              own disk and CPU are fine, and it answers etcdscope quickly. Or it lags or has no
              leader, and its host has retransmitted packets for half a minute. Or its reads wait,
-             and its host alone retransmits. Or leaders come and go, while its host alone has
-             retransmitted for half a minute. Or it has no leader, and its peers' keepalives reach
-             it in late bursts. Once found, it lasts while the follower lags or its reads wait, and
-             packets still arrive.
+             and its host alone retransmits. Or, with or without a leader: the messages on a link
+             stall and arrive in a burst, again and again. Once found, it lasts while the follower
+             lags or its reads wait, and packets still arrive.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
              monitored hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
@@ -139,123 +138,94 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
     Not:     a follower that catches up after a restart, whose lag shrinks; or the stall of some
              seconds after an unreachable member was removed.
     """
-    if finding := _check_loss_causing_elections(window) or _check_loss_isolating(window, limits):
-        yield finding
-        return
-    leader_id = leader(window)
-    if not leader_id:
-        return
-    followers = [m.id for m in window.voters if m.id != leader_id and responds(window, m.id)]
-    lossy = {
-        m: loss_evidence
-        for m in followers
-        if (loss_evidence := _packet_loss_evidence(window, leader_id, m, limits))
-    }
-    if lossy and (limits.hysteresis_applied or len(lossy) == len(followers) > 1):
-        lag_note = (
-            "all followers lag" if len(lossy) == len(followers) else "not all followers keep up"
-        )
-        yield Finding(
-            Subject.member(leader_id),
-            Severity.WARNING,
-            f"Network of leader {window.label(leader_id)} loses packets: {lag_note}",
-            tuple(lossy.values()),
-            ruled_out=_RULED_OUT_CAUSES,
-            confidence=0.8,
-            alternatives=_SATURATION_ALTERNATIVE,
-        )
-        # For an existing finding, also yield each link, so that the runner can keep whichever
-        # subject it has already reported.
-        if not limits.hysteresis_applied:
-            return
-    for member, evidence in lossy.items():
-        yield Finding(
-            Subject.link(leader_id, member),
-            Severity.WARNING,
-            f"Link between {window.label(leader_id)} and {window.label(member)} loses packets:"
-            f" {evidence.says}",
-            (evidence,),
-            ruled_out=_RULED_OUT_CAUSES,
-            confidence=0.8,
-            alternatives=_SATURATION_ALTERNATIVE,
-        )
+    lossy = {**_stalling_links(window, limits), **_lagging_links(window, limits)}
+    members = [m.id for m in window.members if _loses_on_all_links(window, m.id, lossy, limits)]
+    for member in members:
+        own = [evidence for link, evidence in lossy.items() if member in link]
+        if member != leader(window):
+            name, note = window.label(member), "messages on its links arrive in late bursts"
+        else:
+            all_lag = len(own) == len(_peers(window, member))
+            name = f"leader {window.label(member)}"
+            note = "all followers lag" if all_lag else "not all followers keep up"
+        yield _finding(Subject.member(member), f"Network of {name} loses packets: {note}", own)
+    # For an existing finding, also yield each link, so that the runner can keep whichever subject
+    # it has already reported.
+    for link, evidence in lossy.items():
+        if limits.hysteresis_applied or set(link).isdisjoint(members):
+            first, second = sorted(link, key=lambda end: (end != leader(window), window.label(end)))
+            others = {end for other in lossy for end in other} - {*link} if not members else ()
+            yield _finding(
+                Subject.link(first, second),
+                f"Link between {window.label(first)} and {window.label(second)} loses packets:"
+                f" {evidence.says}{f' (also {window.labels(others)})' if others else ''}",
+                [evidence],
+            )
 
 
-def _check_loss_causing_elections(window: Window) -> Finding | None:
-    """Detect packet loss on one host when leaders change too often for lag to be measured.
-
-    Without pre-vote, which is off by default in etcd 3.4, the affected member forces an election
-    whenever it misses heartbeats.
-    """
-    retransmitting = [m.id for m in window.voters if _retransmits_continuously(window, m.id)]
-    if (
-        not retransmitting
-        or (changes := len(leader_changes(window, RETRANSMIT_LOOKBACKS_SECONDS[-1]))) < 2
-    ):
-        return None
-    ratios = {
-        m.id: retransmit_share(window, (m.id,), RETRANSMIT_LOOKBACKS_SECONDS[-1])
-        for m in window.voters
-    }
-    member = max(retransmitting, key=ratios.__getitem__)
-    ratio = ratios.pop(member)
-    if ratio < LOSSY_RETRANSMIT_RATIO or ratio <= RETRANSMIT_OUTLIER_FACTOR * min(
-        ratios.values(), default=ratio
-    ):
-        return None
-    note = (
-        f"{ratio:.0%} TCP retransmits,"
-        f" and {changes} leader changes in {RETRANSMIT_LOOKBACKS_SECONDS[-1]:.0f} s"
-    )
-    evidence = window.evidence(
-        member,
-        TCP_RETRANSMITTED,
-        round(ratio, 3),
-        limit=LOSSY_RETRANSMIT_RATIO,
-        name="sent_again",
-        unit=Unit.RATIO,
-        says=note,
-    )
+def _finding(subject: Subject, summary: str, evidence: Sequence[Evidence]) -> Finding:
     return Finding(
-        Subject.member(member),
+        subject,
         Severity.WARNING,
-        f"Network of {window.label(member)} loses packets: {note}",
-        (evidence,),
-        ruled_out=(RuledOut("link-one-way", "over a cut link TCP soon retries less often"),),
+        summary,
+        tuple(evidence),
+        ruled_out=_RULED_OUT_CAUSES,
         confidence=0.8,
         alternatives=_SATURATION_ALTERNATIVE,
     )
 
 
-def _check_loss_isolating(window: Window, limits: Limits) -> Finding | None:
-    """Detect loss so heavy that the member follows no leader, which looks like a cut at first."""
-    for member, one in statuses(window).items():
-        if one.condition is not Condition.ISOLATED or not one.responds:
-            continue
-        over = min(BACKLOG_LOOKBACK_SECONDS, window.now - one.impaired_since)
-        bursts = len(keepalive_bursts(window, member, over))
-        if bursts < limits["backlogs"] or was_unresponsive(window, member, over=over):
-            continue
-        note = f"its peers' messages arrived in {bursts} late bursts"
-        evidence = window.evidence(
-            member,
+def _peers(window: Window, member: str) -> list[str]:
+    """Return the voters that respond, and whose link to the member is not cut."""
+    cut = network(window).cut
+    others = (m.id for m in window.voters if m.id != member and responds(window, m.id))
+    return [peer for peer in others if link_of(member, peer) not in cut]
+
+
+def _loses_on_all_links(
+    window: Window, member: str, lossy: Collection[Link], limits: Limits
+) -> bool:
+    """Return whether one member explains the lossy links better than as many faults would."""
+    own = sum(member in link for link in lossy)
+    if limits.hysteresis_applied:
+        return own > 0
+    return (
+        own >= max(min(len(_peers(window, member)), MAX_LINKS_OF_ONE_FAULT), 2)
+        and own == max(sum(m.id in link for link in lossy) for m in window.members)
+        and not all(sum(m.id in link for link in lossy) == own for m in window.members)
+    )
+
+
+def _stalling_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
+    """Return the links that their status shows to be lossy."""
+    links = network(window)
+    late = {direction: one.delays for direction, one in links.directions.items()}
+    stalls = {link: len(stalls_of(late, link)) for link in sorted(links.links_in(LinkState.LOSSY))}
+    return {
+        link: window.evidence(
+            link[0],
             PEER_RECEIVED_BYTES,
-            float(bursts),
+            float(count),
             limit=limits["backlogs"],
             name="late_bursts",
             unit=Unit.COUNT,
-            says=note,
+            says=f"messages between {window.labels(link)} arrived in {count} late bursts",
         )
-        return Finding(
-            Subject.member(member),
-            Severity.WARNING,
-            f"Network of {window.label(member)} loses packets: it has no leader, and {note}",
-            (evidence,),
-            ruled_out=(RuledOut("member-isolated", "some packets still arrive"),),
-            confidence=0.7,
-            alternatives=_SATURATION_ALTERNATIVE,
-        )
-    return None
+        for link, count in stalls.items()
+        if count >= limits["backlogs"]
+    }
+
+
+def _lagging_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
+    """Return the leader's links on which replication shows loss, often before their status does."""
+    leader_id = leader(window)
+    return {
+        link_of(leader_id, member): evidence
+        for member in (m.id for m in window.voters if leader_id and m.id != leader_id)
+        if responds(window, member)
+        and not network(window).direction(leader_id, member).awaits_retry
+        and (evidence := _packet_loss_evidence(window, leader_id, member, limits))
+    }
 
 
 def _retransmits_continuously(window: Window, member: str) -> bool:

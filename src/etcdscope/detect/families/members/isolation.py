@@ -1,12 +1,12 @@
 """Detects a running member that its peers or etcdscope cannot reach."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.leader import has_quorum, leader, leader_reported_by, quorum_excluding
-from etcdscope.detect.facts.links import LINK_RECONNECT_SECONDS, TEST_MTU
+from etcdscope.detect.facts.leader import has_quorum, leader, quorum_excluding
+from etcdscope.detect.facts.links import TEST_MTU
 from etcdscope.detect.facts.liveness import (
     SILENCE_THRESHOLD_SECONDS,
     PortState,
@@ -15,29 +15,31 @@ from etcdscope.detect.facts.liveness import (
     port_evidence,
     port_state,
 )
+from etcdscope.detect.facts.peer_traffic import scraped_at
 from etcdscope.detect.facts.reachability import (
     IN_FLIGHT_SECONDS,
     NotFollowing,
     not_following,
     peer_evidence,
     peer_reachability,
-    peer_receives_from,
-    seconds_since_reconnect,
 )
 from etcdscope.detect.observed import observed
 from etcdscope.detect.status.direct import is_within_election
+from etcdscope.detect.status.directions import MIN_CUT_SECONDS
+from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.voters import voters
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.links import DirectionStatus, LinkState, both_ways, link_of
 from etcdscope.model.signal import LEADER, PEER_RECEIVED_BYTES, RAFT_LEAD, RAFT_STATE
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Indication
 from etcdscope.model.timeseries.window import Window
 
-# An isolated leader steps down within two election timeouts.
-STEP_DOWN_SECONDS = 6.0
+# Within this time, vote requests or keepalives have shown which of a member's links are cut.
+COUNT_SECONDS = 12.0
 
 
 @detector(
@@ -72,43 +74,50 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the member answers etcdscope, and its raft has no leader or still calls itself leader,
              while the others agree on another leader that has reached a quorum since. No peer
              receives anything from the member, or they receive its messages again and it has no
-             leader yet. If no leader has a quorum: it receives nothing, but two others do.
+             leader yet. Or, with or without a leader: nothing passes between it and
+             any member of the largest group.
     Source:  raft.status at /debug/vars of every member; received bytes; linearizable reads.
              Through pods: Status and /metrics, which do not show how many links are cut.
     Means:   The member answers only serializable reads, with stale data.
     Not:     the first second after a leader was cut off, in which some members still follow it. It
              answers no linearizable read, and nobody acknowledges its entries.
     """
-    leader_id = leader(window)
-    followers = sum(leader_reported_by(window, voter.id) == leader_id for voter in window.voters)
-    if not leader_id or followers < window.quorum:
-        yield from _isolated_without_leader(window)
-    if not leader_id:
-        return
-    isolated = dict(_isolated_members(window, leader_id))
-    for member, peers in isolated.items():
-        yield _isolation_finding(window, member, leader_id, peers, tuple(isolated))
-    for voter in window.voters:
-        is_isolated = status(window, voter.id).is_observed(Condition.ISOLATED)
-        if is_isolated and (others := quorum_excluding(window, voter.id)):
-            yield _leaderless_finding(window, voter.id, leader_id, others)
+    leader_id, links = leader(window), network(window)
+    isolated = {m: loss for m in (v.id for v in window.voters) if (loss := _lost_all(window, m))}
+    for member, loss in isolated.items():
+        yield _isolation_finding(window, member, leader_id, loss.agreeing, tuple(isolated))
+    for voter in (voter.id for voter in window.voters if voter.id not in isolated):
+        is_isolated = status(window, voter).is_observed(Condition.ISOLATED)
+        if voter in links.blame.cut_off and _silent_seconds(window, voter) >= MIN_CUT_SECONDS:
+            yield _cut_off_finding(window, voter)
+        elif leader_id and is_isolated and (others := quorum_excluding(window, voter)):
+            yield _leaderless_finding(window, voter, leader_id, others)
 
 
-def _isolated_without_leader(window: Window) -> Iterator[Finding]:
-    """Yield the voters that hear nobody, if others hear each other and still elect no leader."""
-    responding = [m.id for m in window.voters if status(window, m.id).responds]
-    deaf = [m for m in responding if status(window, m).indication is Indication.HEARS_NOBODY]
-    others = [member for member in responding if member not in deaf]
-    for member in deaf if len(others) > 1 else ():
-        name = window.label(member)
-        yield Finding(
-            Subject.member(member),
-            Severity.WARNING,
-            f"{name} is cut off from its peers: it receives nothing from any of them",
-            (window.evidence(member, PEER_RECEIVED_BYTES, 0.0, says="not even keepalives"),),
-            ruled_out=(RuledOut("member-down", f"{name} answers etcdscope"),),
-            confidence=0.8,
-        )
+def _silent_seconds(window: Window, member: str) -> float:
+    starts = (one.since for one in network(window).touching(member) if one.is_silent)
+    return window.now - max(starts, default=window.now)
+
+
+def _cut_off_finding(window: Window, member: str) -> Finding:
+    """Build the finding from the links alone, for when no quorum follows a leader, or not yet."""
+    links, name = network(window), window.label(member)
+    cut_off = links.blame.cut_off
+    others = {receiver for _, receiver in links.directions} - cut_off
+    if not others:
+        summary = f"{window.labels(cut_off)} are cut off from each other"
+    elif len(cut_off) > 1:
+        summary = f"{window.labels(cut_off)} are cut off from {window.labels(others)}"
+    else:
+        summary = f"{name} is cut off from its peers: it receives nothing from any of them"
+    return Finding(
+        Subject.member(member),
+        Severity.WARNING,
+        summary,
+        (window.evidence(member, PEER_RECEIVED_BYTES, 0.0, says="not even keepalives"),),
+        ruled_out=(RuledOut("member-down", f"{name} answers etcdscope"),),
+        confidence=0.85,
+    )
 
 
 def _leaderless_finding(
@@ -135,48 +144,54 @@ def _leaderless_finding(
     )
 
 
-def _isolated_members(
-    window: Window, leader_id: str
-) -> Iterator[tuple[str, Mapping[str, bool | None]]]:
-    """Yield each isolated member, and whether each peer on the leader's side receives from it."""
-    for member in window.voters:
-        if not status(window, member.id).is_observed(Condition.ISOLATED):
-            continue
-        if (leader_loss := not_following(window, member.id, leader_id)) is None:
-            continue  # without its raft status, nothing shows which of its links are cut
-        if has_quorum(window, member.id, leader_loss.since):
-            continue  # it has a quorum of its own: a split brain
-        peers = {
-            peer: peer_receives_from(window, peer, member.id, leader_id, leader_loss)
-            for peer in leader_loss.agreeing
-        }
-        if any(peers.values()) and not _is_reconnecting(
-            window, member.id, leader_id, peers, leader_loss
-        ):
-            continue  # a peer receives from it: only a link is cut
-        can_wait = is_within_election(window, leader_id, leader_loss) or any(
-            observed(window, peer).awaits_scrape(leader_loss.first_seen_at + IN_FLIGHT_SECONDS)
-            for peer in peers
-            if peer != leader_id
-        )
-        if (
-            can_wait
-            and not _was_recently_leader(window, member.id)
-            and _awaits_follower_scrapes(peers, leader_id)
-        ):
-            continue
-        yield member.id, peers
+def _lost_all(window: Window, member: str) -> NotFollowing | None:
+    """Return since when the member has not followed the leader, unless one link explains that.
+
+    After a partition it counts as isolated until its link to the leader is back, too.
+    """
+    leader_id, links = leader(window), network(window)
+    if not leader_id or not status(window, member).is_observed(Condition.ISOLATED):
+        return None
+    loss = not_following(window, member, leader_id)
+    if loss is None or has_quorum(window, member, loss.since):
+        return None  # it has no raft status, or a quorum of its own, which is a split brain
+    is_isolated = member in links.blame.cut_off or _reaches_nobody(window, member, loss)
+    return loss if is_isolated else None
+
+
+def _reaches_nobody(window: Window, member: str, loss: NotFollowing) -> bool:
+    """Return whether no link is known to work, and waiting would show no more."""
+    leader_id, links = leader(window), network(window)
+    followers = [peer for peer in loss.agreeing if peer != leader_id]
+    directions = [links.direction(*d) for p in loss.agreeing for d in both_ways(link_of(p, member))]
+    if link_of(member, leader_id) in links.blame.links or any(map(_gets_through, directions)):
+        return False
+    if all(links.direction(member, peer).is_silent for peer in followers):
+        return True
+    can_wait = is_within_election(window, leader_id, loss) or any(
+        observed(window, peer).awaits_scrape(loss.first_seen_at + IN_FLIGHT_SECONDS)
+        for peer in followers
+    )
+    # Without metrics, nothing will show how many of its links are cut.
+    will_show = loss.seconds < COUNT_SECONDS and all(
+        scraped_at(window, one) for one in (member, *followers)
+    )
+    return not (can_wait or will_show)
+
+
+def _gets_through(one: DirectionStatus) -> bool:
+    return one.state in (LinkState.WORKING, LinkState.LOSSY) and not one.awaits_retry
 
 
 def _isolation_finding(
     window: Window,
     member: str,
     leader_id: str,
-    peers: Mapping[str, bool | None],
+    peers: Sequence[str],
     isolated: tuple[str, ...],
 ) -> Finding:
     name, followers = window.label(member), [m for m in peers if m != leader_id]
-    lost = [peer for peer, is_receiving in peers.items() if is_receiving is False]
+    lost = [peer for peer in peers if network(window).direction(member, peer).is_silent]
     followers_text = f"{window.labels(followers)} follow{'s' if len(followers) == 1 else ''}"
     state = window.string(member, RAFT_STATE) or ""
     plural = f"{window.labels(isolated)} are cut off from their peers: they have"
@@ -208,46 +223,6 @@ def _isolation_finding(
         if lost
         else "Wait two seconds: if a peer's received bytes grow, only a link is cut.",
     )
-
-
-def _is_reconnecting(
-    window: Window,
-    member: str,
-    leader_id: str,
-    peers: Mapping[str, bool | None],
-    leader_loss: NotFollowing,
-) -> bool:
-    """Return whether the member is reconnecting after a partition.
-
-    That requires that every peer that receives from it had lost it before. TCP backoff can delay
-    the remaining connections by minutes.
-    """
-    reconnected_seconds = [
-        seconds_since_reconnect(window, peer, member, leader_loss.since)
-        for peer, is_receiving in peers.items()
-        if is_receiving
-    ]
-    if None in reconnected_seconds:
-        return False
-    return (
-        bool(peers.get(leader_id))
-        or max(seconds or 0.0 for seconds in reconnected_seconds) < LINK_RECONNECT_SECONDS
-    )
-
-
-def _was_recently_leader(window: Window, member: str) -> bool:
-    """Return whether the member was the leader a few seconds ago.
-
-    A leader that has lost its quorum has lost more than one link.
-    """
-    states = window.points(member, RAFT_STATE, over=STEP_DOWN_SECONDS)
-    return any(p.value == "leader" for p in states)
-
-
-def _awaits_follower_scrapes(peers: Mapping[str, bool | None], leader_id: str) -> bool:
-    """Return whether no scrape has shown yet if the followers still receive from the member."""
-    followers = [is_receiving for peer, is_receiving in peers.items() if peer != leader_id]
-    return bool(followers) and all(is_receiving is None for is_receiving in followers)
 
 
 # By then, any peer that can be read has shown whether it still reaches a silent member.

@@ -1,0 +1,246 @@
+"""What the traffic counters of members show of the messages between them. This needs no leader.
+
+etcd counts the Raft messages that it receives for each sender. Two followers exchange none, but
+each of the two streams from a peer carries a *keepalive* at a fixed period. etcd counts those
+under one name for all peers, so they show how many peers a member hears, and not which. The bytes
+sent to a peer include both kinds. They go on growing over a cut link, until its buffer is full.
+"""
+
+from collections.abc import Mapping, Sequence
+from itertools import combinations, pairwise
+from math import ceil, floor, inf
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.model.knowledge.version import version_of
+
+KEEPALIVE_SENDER_ID: Final = "0"
+# The period is a third of --raft-read-timeout, which is at least 5 s.
+SHORTEST_PERIOD_SECONDS: Final = 5 / 3
+# A keepalive may be counted so much earlier or later than it is due.
+JITTER_SECONDS: Final = 0.25
+# A peer is missing once so many of its keepalives were due. One late keepalive proves nothing.
+MISSED_KEEPALIVES: Final = 2
+# Each peer adds so many periods to the time in which their number is always certain.
+PERIODS_PER_PEER: Final = 3
+# So many scrapes show the pauses of a longer period.
+PACE_SCRAPES: Final = 12
+# A message that was sent before a scrape arrives a moment later.
+IN_FLIGHT_SECONDS: Final = 0.05
+# The members are scraped together, within this time of each other.
+SAME_ROUND_SECONDS: Final = 0.3
+# A leader's heartbeats are at most half a second apart.
+MIN_STALL_SECONDS: Final = 0.8
+# A vote request and the keepalives of one second.
+MAX_CAMPAIGN_BYTES: Final = 130.0
+
+
+class Scrape(Struct, frozen=True):
+    """The byte counters of a member, which etcd read within ``uncertainty`` seconds of ``at``.
+
+    ``inactive``: the peers to which it has given up its connections.
+    ``pair_bytes``: the size of the two keepalives that a peer sends in each period.
+    """
+
+    at: float
+    keepalives: float
+    received: Mapping[str, float]
+    sent: Mapping[str, float]
+    inactive: frozenset[str] = frozenset()
+    uncertainty: float = 0.0
+    pair_bytes: float = 60.0
+
+
+Scrapes = Sequence[Scrape]  # of one process, oldest first
+
+
+def pair_bytes(version: str | None) -> float:
+    """Return the size of a peer's two keepalives, as a member of that version counts them."""
+    return 40.0 if (version_of(version) or (3, 5)) >= (3, 6) else 60.0
+
+
+# --- keepalives ----------------------------------------------------------------------------------
+
+
+class Period(Struct, frozen=True):
+    """The time between two keepalives is at least ``low`` seconds, and at most ``high``."""
+
+    low: float = SHORTEST_PERIOD_SECONDS
+    high: float = SHORTEST_PERIOD_SECONDS
+
+    def beats(self, first: Scrape, last: Scrape, jitter: float = JITTER_SECONDS) -> tuple[int, int]:
+        """Return the fewest and the most keepalives of one stream between two scrapes."""
+        seconds, doubt = _span(first, last, jitter)
+        return max(floor((seconds - doubt) / self.high), 0), ceil((seconds + doubt) / self.low)
+
+
+USUAL_PERIOD: Final = Period()
+
+
+def keepalive_period(scrapes: Mapping[str, Scrapes]) -> Period:
+    """Measure it on the open streams that carry nothing else. Without any, it is the usual one."""
+    lows, highs = [], []
+    for member, own in scrapes.items():
+        for peer in scrapes.keys() - {member} if len(own) > 1 else ():
+            if any(peer in b.inactive or _sent_raft(a, b, peer) for a, b in pairwise(own)):
+                continue
+            first, last = own[0], own[-1]
+            seconds, doubt = _span(first, last, JITTER_SECONDS)
+            beats = (last.sent.get(peer, 0.0) - first.sent.get(peer, 0.0)) / last.pair_bytes
+            if USUAL_PERIOD.beats(first, last)[0] >= MISSED_KEEPALIVES and _keeps_pace(own, peer):
+                return USUAL_PERIOD
+            lows.append((seconds - doubt) / (beats + 1))
+            highs.append((seconds + doubt) / (beats - 1) if beats > 1 else inf)
+    return Period(max(min(lows), SHORTEST_PERIOD_SECONDS), min(highs)) if lows else USUAL_PERIOD
+
+
+def _keeps_pace(scrapes: Scrapes, peer: str) -> bool:
+    """Return whether the peer was sent all keepalives that the usual period makes due."""
+    return all(
+        last.sent.get(peer, 0.0) - first.sent.get(peer, 0.0)
+        >= USUAL_PERIOD.beats(first, last)[0] * last.pair_bytes
+        for first, last in combinations((scrapes[0], *scrapes[-PACE_SCRAPES:]), 2)
+    )
+
+
+class Heard(Struct, frozen=True):
+    """From how many peers a member has received keepalives, in its scrapes from ``since`` on."""
+
+    at_least: int
+    at_most: int
+    since: float
+
+
+def peers_heard(scrapes: Scrapes, peers: int, period: Period, jitter: float) -> Heard:
+    """Return the narrowest range that the latest scrapes agree on.
+
+    For example, each stream has one or two keepalives in any 3 s. So 240 bytes in that time are
+    those of two to four peers. Each further pair of scrapes narrows the range.
+    """
+    heard, least, most = Heard(0, peers, scrapes[-1].at), 0.0, float(peers)
+    for start in reversed(range(len(scrapes) - 1)):
+        first, later = scrapes[start], scrapes[start + 1 :]
+        for last in later:
+            fewest_beats, most_beats = period.beats(first, last, jitter)
+            least = max(least, _pairs(first, last) / most_beats)
+            most = min(most, _pairs(first, last) / fewest_beats) if fewest_beats else most
+        at_least, at_most = min(ceil(round(least, 2)), peers), floor(round(most, 2))
+        if at_least > at_most:
+            break  # the number changed before the later scrapes
+        due, _ = period.beats(first, scrapes[-1], jitter)
+        # A single interval may be long, and the number may have changed within it.
+        has_lasted = due >= MISSED_KEEPALIVES and len(later) > 1
+        heard = Heard(at_least, at_most if has_lasted else peers, first.at)
+        if heard.at_least == heard.at_most or due > PERIODS_PER_PEER * (peers + 1):
+            break
+    return heard
+
+
+def may_miss_keepalives(scrapes: Scrapes, peers: int, period: Period) -> bool:
+    """Return whether one of the latest keepalives has not arrived."""
+    for first in reversed(scrapes[:-1]):
+        if due := period.beats(first, scrapes[-1])[0]:
+            return _pairs(first, scrapes[-1]) < due * peers
+    return False
+
+
+def backlogs(scrapes: Scrapes, period: Period) -> list[float]:
+    """Return when a single peer's keepalives came in a burst that made up for a pause.
+
+    More keepalives in all than one peer sends are no backlog, but those of a second peer.
+    """
+
+    def exceed(first: Scrape, last: Scrape) -> bool:
+        return _pairs(first, last) > period.beats(first, last)[1]
+
+    times = [-inf]
+    for end, last in enumerate(scrapes):
+        recent = (
+            one for one in scrapes[max(end - PERIODS_PER_PEER, 0) : end] if one.at >= times[-1]
+        )
+        if any(exceed(first, last) for first in recent) and not exceed(scrapes[0], last):
+            times.append(last.at)
+    return times[1:]
+
+
+def _pairs(first: Scrape, last: Scrape) -> float:
+    return (last.keepalives - first.keepalives) / last.pair_bytes
+
+
+def _span(first: Scrape, last: Scrape, jitter: float) -> tuple[float, float]:
+    """Return the seconds between two scrapes, and by how much that may be wrong."""
+    return last.at - first.at, jitter + first.uncertainty + last.uncertainty
+
+
+# --- Raft messages -------------------------------------------------------------------------------
+
+
+class Flow(Struct, frozen=True):
+    """The Raft messages of one direction, in the receiver's scrapes from ``since`` to ``at``.
+
+    The last one arrived between ``heard_after`` and ``heard_by``; -inf if none was seen to.
+    ``missed``: for each later interval in which the sender sent some, its start and its end.
+    ``delays``: when messages arrived again after a stall.
+    """
+
+    since: float
+    at: float
+    heard_after: float = -inf
+    heard_by: float = -inf
+    missed: tuple[tuple[float, float], ...] = ()
+    delays: tuple[float, ...] = ()
+
+
+def flow(scrapes: Mapping[str, Scrapes], sender: str, receiver: str) -> Flow:
+    """The receiver must have a scrape."""
+    own = scrapes[receiver]
+    sends = [pair for pair in pairwise(scrapes.get(sender, ())) if _sent_raft(*pair, receiver)]
+    heard_after, heard_by, quiet_from, delays = -inf, -inf, own[0], []
+    for before, after in pairwise(own):
+        if after.received.get(sender, 0.0) > before.received.get(sender, 0.0):
+            if heard_by > -inf and _has_stalled(sends, receiver, quiet_from, before):
+                delays.append(after.at)
+            heard_after, heard_by, quiet_from = before.at, after.at, after
+    missed = _between(sends, quiet_from, own[-1])
+    return Flow(own[0].at, own[-1].at, heard_after, heard_by, missed, tuple(delays))
+
+
+def _sent_raft(before: Scrape, after: Scrape, peer: str) -> bool:
+    """Return whether the bytes sent are too many for keepalives, or not whole keepalives."""
+    octets = after.sent.get(peer, 0.0) - before.sent.get(peer, 0.0)
+    return octets > USUAL_PERIOD.beats(before, after)[1] * after.pair_bytes or octets % 10 > 0
+
+
+def _between(
+    sends: Sequence[tuple[Scrape, Scrape]], first: Scrape, last: Scrape
+) -> tuple[tuple[float, float], ...]:
+    """Return the sender's intervals that lie wholly between two scrapes of the receiver."""
+    start, end = first.at + first.uncertainty, last.at - last.uncertainty - IN_FLIGHT_SECONDS
+    return tuple(
+        (before.at, after.at)
+        for before, after in sends
+        if before.at - before.uncertainty >= start and after.at + after.uncertainty <= end
+    )
+
+
+def _has_stalled(
+    sends: Sequence[tuple[Scrape, Scrape]], peer: str, first: Scrape, last: Scrape
+) -> bool:
+    """Return whether the sender kept sending while nothing arrived between these scrapes.
+
+    One round is enough if it also sent in the rounds before and after, and more than single vote
+    requests.
+    """
+    seconds, doubt = _span(first, last, 0.0)
+    if seconds - doubt < MIN_STALL_SECONDS:
+        return False
+    start, end = first.at - SAME_ROUND_SECONDS, last.at + SAME_ROUND_SECONDS
+    around = [
+        after.sent[peer] - before.sent.get(peer, 0.0)
+        for before, after in sends
+        if after.at >= start and before.at <= end
+    ]
+    return sum(octets > MAX_CAMPAIGN_BYTES for octets in around) > 2 or bool(
+        _between(sends, first, last)
+    )

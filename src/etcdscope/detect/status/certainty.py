@@ -1,0 +1,78 @@
+"""Which of the blamed links have been silent for so long that nothing but a cut explains it."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from etcdscope.detect.facts.leader import leader, leader_reported_by
+from etcdscope.detect.facts.links import loses_packets
+from etcdscope.detect.status.delays import separate
+from etcdscope.detect.status.directions import MIN_CUT_SECONDS
+from etcdscope.detect.status.transitions import MAX_STALL_SECONDS
+from etcdscope.model.links import (
+    Blame,
+    Direction,
+    DirectionStatus,
+    Link,
+    LinkState,
+    Sign,
+    both_ways,
+    link_of,
+)
+from etcdscope.model.timeseries.window import Window
+
+# Keepalives alone are weak evidence, so four must be missing, and at both ends.
+KEEPALIVES_SECONDS: Final = 6.7
+# On a lossy link one direction may pause for this long while the other works.
+ONE_DIRECTION_SECONDS: Final = 4.0
+Directions = Mapping[Direction, DirectionStatus]
+
+
+def certain_cuts(window: Window, found: Blame, directions: Directions) -> Blame:
+    """Leave out what is silent for another reason: loss, a recent fault, or a member's silence.
+
+    A link that was blamed stays so while it is cut, even if a tie has arisen since.
+    """
+    before = window.network.blame
+    excuses = (LinkState.LOSSY, LinkState.RECONNECTING)
+    excused = {link_of(*d) for d, one in directions.items() if one.state in excuses}
+    judged = {link_of(*direction) for direction in directions} - excused
+    cut = {link_of(*d) for d, one in directions.items() if one.state is LinkState.CUT} & judged
+    cut_off = frozenset(m for m in found.cut_off if any(m in link for link in cut))
+    kept = {link for link in before.links & cut if cut_off.isdisjoint(link)}
+    links = kept | {link for link in found.links & cut if _is_certain(window, link, directions)}
+    candidates = {
+        link
+        for link in found.candidates & judged
+        if not any(directions[d].state is LinkState.WORKING for d in both_ways(link))
+    }
+    is_tie = candidates.isdisjoint(links)
+    return Blame(cut_off, frozenset(links), frozenset(candidates if is_tie else ()))
+
+
+def _is_certain(window: Window, link: Link, directions: Directions) -> bool:
+    silent = [one for d in both_ways(link) if (one := directions[d]).is_silent]
+    signs, seconds = {one.sign for one in silent}, window.now - min(one.since for one in silent)
+    lacks_messages = not signs.isdisjoint((Sign.MESSAGES_MISSING, Sign.NOTHING_ARRIVES))
+    if not (lacks_messages or silent[1:]):
+        return False  # a peer that sends its messages as POST requests sends no keepalives
+    if _may_be_lossy(window, link, directions):
+        return seconds >= MAX_STALL_SECONDS
+    if _has_lost_leader(window, link):
+        return seconds >= MIN_CUT_SECONDS
+    if Sign.NOTHING_ARRIVES in signs:
+        return seconds >= (MIN_CUT_SECONDS if silent[1:] else ONE_DIRECTION_SECONDS)
+    return seconds >= (KEEPALIVES_SECONDS if silent[1:] else MAX_STALL_SECONDS)
+
+
+def _has_lost_leader(window: Window, link: Link) -> bool:
+    return leader(window) in link and any(leader_reported_by(window, end) == "" for end in link)
+
+
+def _may_be_lossy(window: Window, link: Link, directions: Directions) -> bool:
+    """Return whether an end has just delivered late, or replication over the link showed loss."""
+    own = (one for d, one in directions.items() if not set(d).isdisjoint(link))
+    stalls, leader_id = separate([at for one in own for at in one.delays]), leader(window)
+    if _has_lost_leader(window, link):
+        return len(stalls) > 1
+    member = link[link[0] == leader_id]
+    return bool(stalls) or (leader_id in link and loses_packets(window, leader_id, member))

@@ -1,0 +1,200 @@
+"""Which directions work and which are silent, from the scrapes of the members that run."""
+
+from collections.abc import Collection, Mapping
+from itertools import permutations, takewhile
+from math import inf
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.detect.facts.arrivals import (
+    JITTER_SECONDS,
+    MIN_STALL_SECONDS,
+    MISSED_KEEPALIVES,
+    SHORTEST_PERIOD_SECONDS,
+    Flow,
+    Heard,
+    Period,
+    Scrapes,
+    flow,
+    peers_heard,
+)
+from etcdscope.detect.status.blame import Measured
+from etcdscope.model.links import Direction, Sign
+
+# TCP resends a lost packet after 0.2, 0.4, 0.8 and 1.6 s. Even if a third of all packets is lost,
+# only one in a hundred is lost four times in a row.
+MIN_CUT_SECONDS: Final = 2.8
+# A Raft message shows that its direction works for as long as keepalives cannot show the opposite.
+HEARD_SECONDS: Final = MISSED_KEEPALIVES * SHORTEST_PERIOD_SECONDS
+# Over a lossy link, most keepalives arrive within this time.
+UNSTEADY_JITTER_SECONDS: Final = 1.5
+_SILENT: Final = frozenset(
+    {Sign.MESSAGES_MISSING, Sign.NOTHING_ARRIVES, Sign.KEEPALIVES_MISSING, Sign.GIVEN_UP}
+)
+
+
+class Sample(Struct, frozen=True):
+    """The latest evidence about a direction, and since when it has held."""
+
+    sign: Sign
+    since: float
+
+    @property
+    def is_silent(self) -> bool:
+        return self.sign in _SILENT
+
+
+class Samples(Struct, frozen=True):
+    """A direction without evidence has no sample. ``unheard``: as in ``Measured``.
+
+    ``counted_since``: for each member whose number of peers is certain, since when it has been so.
+    ``are_current``: each member with scrapes has had one since the latest fault began.
+    """
+
+    members: frozenset[str]
+    by_direction: Mapping[Direction, Sample]
+    unheard: Mapping[str, tuple[int, int]]
+    counted_since: Mapping[str, float]
+    are_current: bool
+
+    def is_counted(self, member: str) -> bool:
+        least, most = self.unheard.get(member, (0, 0))
+        return member in self.counted_since and least == most
+
+    def measured(self, also_silent: Collection[Direction] = ()) -> Measured:
+        """``also_silent``: directions without a sample that other evidence shows to be silent."""
+        silent = {direction for direction, one in self.by_direction.items() if one.is_silent}
+        unheard = {}
+        for member, (least, most) in self.unheard.items():
+            known = sum(receiver == member for _, receiver in also_silent)
+            unheard[member] = max(least - known, 0), max(most - known, 0)
+        working = frozenset(self.by_direction.keys() - silent)
+        return Measured(self.members, working, frozenset({*silent, *also_silent}), unheard)
+
+
+def flows(scrapes: Mapping[str, Scrapes]) -> dict[Direction, Flow]:
+    pairs = permutations(scrapes, 2)
+    return {pair: flow(scrapes, *pair) for pair in pairs if scrapes[pair[1]]}
+
+
+def silent_since(one: Flow) -> float | None:
+    """Return since when Raft messages have been sent in vain, if that is long enough for a cut."""
+    if not one.missed or one.missed[-1][1] < one.at - _recent_seconds(one):
+        return None
+    start, end = one.missed[0]
+    is_steady = start - one.heard_by < HEARD_SECONDS / 2
+    since = one.heard_by if is_steady else end
+    return since if one.at - since >= MIN_CUT_SECONDS and (is_steady or one.missed[1:]) else None
+
+
+def _recent_seconds(one: Flow) -> float:
+    """Return for how long a missed message counts: the sender may have nothing more to send."""
+    start, end = one.missed[-1]
+    return max(HEARD_SECONDS, 2 * (end - start))
+
+
+class Circumstances(Struct, frozen=True, kw_only=True):
+    """What is known beside the counters.
+
+    ``changed_at``: when a member last went or returned. Earlier keepalives prove nothing now.
+    ``overdue``: the directions that Raft shows to be silent, and since when.
+    ``was_silent``: those that were silent before. Only a Raft message ends that, if one is due.
+    ``is_unsteady``: some link has just delivered late, so any keepalive may be late.
+    """
+
+    changed_at: float = -inf
+    overdue: Mapping[Direction, float] = {}
+    was_silent: frozenset[Direction] = frozenset()
+    is_unsteady: bool = False
+
+
+def sample(
+    scrapes: Mapping[str, Scrapes],
+    messages: Mapping[Direction, Flow],
+    period: Period,
+    known: Circumstances = Circumstances(),  # noqa: B008 - it is frozen
+) -> Samples:
+    """``scrapes`` has all members that may be running. One without any may be sending or not."""
+    missing = {d: since for d, one in messages.items() if (since := silent_since(one))}
+    missing |= known.overdue
+    resumed = (messages[d].heard_after for d in known.was_silent - missing.keys() if d in messages)
+    changed_at = max([known.changed_at, *missing.values(), *resumed])
+    found = {
+        direction: Sample(Sign.MESSAGES_ARRIVE, one.heard_after)
+        for direction, one in messages.items()
+        if (one.heard_by == one.at and direction[::-1] not in missing)
+        or (one.heard_after >= changed_at and one.heard_by > one.at - HEARD_SECONDS)
+    }
+    heard = _heard(scrapes, period, changed_at, is_unsteady=known.is_unsteady)
+    peers = len(scrapes) - 1
+    for (sender, receiver), since in missing.items():
+        # One of a peer's two streams may stall, while the other goes on.
+        count = heard.get(receiver, Heard(0, peers, since))
+        others = peers - sum(to == receiver for _, to in missing)
+        if (sender, receiver) in known.was_silent or count.at_least < peers:
+            sign = Sign.NOTHING_ARRIVES if count.at_most <= others else Sign.MESSAGES_MISSING
+            found[sender, receiver] = Sample(sign, since)
+    # A member whose own count is open may be the one that the others miss.
+    uncertain = {m for m in scrapes if m not in heard or heard[m].at_least < heard[m].at_most}
+    unheard = {}
+    for member, count in heard.items():
+        if rest := _apply_count(found, member, scrapes.keys() - {member}, count):
+            least, most, senders = rest
+            unheard[member] = max(least - len(senders & uncertain), 0), most
+    counted_since = {member: heard[member].since for member in scrapes.keys() - uncertain}
+    are_current = all(
+        own[-1].at >= changed_at + MIN_STALL_SECONDS for own in scrapes.values() if own
+    )
+    return Samples(frozenset(scrapes), found, unheard, counted_since, are_current)
+
+
+def given_up(scrapes: Mapping[str, Scrapes], samples: Samples) -> dict[Direction, Sample]:
+    """Return the directions without a sample whose ends have called each other inactive for long.
+
+    That is weak evidence, because etcd may go on saying so after a repair.
+    """
+    since = {
+        (peer, member): recent[-1].at
+        for member, own in scrapes.items()
+        for peer in (own[-1].inactive if own else ())
+        if (recent := [*takewhile(lambda one: peer in one.inactive, reversed(own))])  # noqa: B023
+        and recent[0].at - recent[-1].at > HEARD_SECONDS
+    }
+    return {
+        direction: Sample(Sign.GIVEN_UP, at)
+        for direction, at in since.items()
+        if direction[::-1] in since and direction not in samples.by_direction
+    }
+
+
+def _heard(
+    scrapes: Mapping[str, Scrapes], period: Period, since: float, *, is_unsteady: bool
+) -> dict[str, Heard]:
+    """A process that answers a scrape late may send its keepalives as late."""
+    recent = {m: [one for one in own if one.at >= since] for m, own in scrapes.items()}
+    slowest = max((one.uncertainty for own in recent.values() for one in own[-3:]), default=0.0)
+    jitter = (UNSTEADY_JITTER_SECONDS if is_unsteady else JITTER_SECONDS) + slowest
+    peers = len(scrapes) - 1
+    return {m: peers_heard(own, peers, period, jitter) for m, own in recent.items() if own}
+
+
+def _apply_count(
+    found: dict[Direction, Sample], member: str, peers: set[str], heard: Heard
+) -> tuple[int, int, set[str]] | None:
+    """Add the samples that follow from the number of peers that the member hears.
+
+    If some senders remain open, return at least and at most how many are silent, and who they are.
+    """
+    known = {peer: found[peer, member] for peer in peers if (peer, member) in found}
+    working = {peer for peer, one in known.items() if not one.is_silent}
+    senders = peers - known.keys()
+    least = len(senders) - max(heard.at_most - len(working), 0)
+    # Until the count has lasted, a peer that was silent may be among those that are heard again.
+    is_final = heard.at_most < len(peers) or heard.at_least == len(peers)
+    most = len(senders) - max(heard.at_least - len(working if is_final else known), 0)
+    if most > 0 and least < len(senders):
+        return max(least, 0), most, senders
+    sign = Sign.KEEPALIVES_ARRIVE if most <= 0 else Sign.KEEPALIVES_MISSING
+    found.update({(peer, member): Sample(sign, heard.since) for peer in senders})
+    return None

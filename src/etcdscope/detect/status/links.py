@@ -1,0 +1,197 @@
+"""Advances the status of each direction of each link. ``step`` keeps the result in the window."""
+
+from collections.abc import Iterator, Mapping
+from itertools import permutations
+from math import inf
+from typing import Final
+
+from etcdscope.detect.facts.arrivals import (
+    IN_FLIGHT_SECONDS,
+    USUAL_PERIOD,
+    Flow,
+    Period,
+    Scrapes,
+    keepalive_period,
+    may_miss_keepalives,
+)
+from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.leader import leader, was_recently_leader
+from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS
+from etcdscope.detect.facts.peer_traffic import scraped_at, scrapes_of
+from etcdscope.detect.facts.reachability import not_following
+from etcdscope.detect.status.blame import blame
+from etcdscope.detect.status.certainty import certain_cuts
+from etcdscope.detect.status.delays import delays, is_unsteady, lossy_links
+from etcdscope.detect.status.directions import (
+    Circumstances,
+    Sample,
+    Samples,
+    flows,
+    given_up,
+    sample,
+)
+from etcdscope.detect.status.members import status, statuses
+from etcdscope.detect.status.transitions import PAUSE_SECONDS, next_status
+from etcdscope.model.links import (
+    Blame,
+    Direction,
+    DirectionStatus,
+    LinkState,
+    Network,
+    Sign,
+    both_ways,
+    link_of,
+)
+from etcdscope.model.records import replace
+from etcdscope.model.signal import RAFT_STATE
+from etcdscope.model.status import Condition, MemberStatus
+from etcdscope.model.timeseries.window import Window, cached_per_window
+
+# By then the scrapes have shown the usual period of keepalives apart from one a little longer.
+_PERIOD_SECONDS: Final = 20.0
+_GONE: Final = frozenset(
+    {Condition.NEVER_STARTED, Condition.STOPPED, Condition.FROZEN, Condition.DOWN}
+)
+
+
+@cached_per_window
+def network(window: Window) -> Network:
+    """Return the status of the links. It changes only with a scrape, or with a member's status."""
+    if window.through_prometheus or len(window.members) < 2:
+        return Network()
+    inputs = tuple(
+        (member, scraped_at(window, member), one.indication)
+        for member, one in statuses(window).items()
+    )
+    return window.network if inputs == window.network.inputs else _advanced(window, inputs)
+
+
+def _advanced(window: Window, inputs: tuple[object, ...]) -> Network:
+    before = window.network
+    running = {m: one for m, one in statuses(window).items() if not _is_gone(one)}
+    scrapes = {
+        m: scrapes_of(window, m) if one.responds and scraped_at(window, m) else []
+        for m, one in running.items()
+    }
+    period = USUAL_PERIOD if before.has_usual_period else keepalive_period(scrapes)
+    messages, changed_at = flows(scrapes), _changed_at(window)
+    late = delays(window, scrapes, messages, period, changed_at)
+    known = Circumstances(
+        changed_at=changed_at,
+        overdue=dict(_overdue(window, messages)),
+        was_silent=frozenset(d for d, one in before.directions.items() if one.is_silent),
+        is_unsteady=is_unsteady(late, window.now),
+    )
+    samples = sample(scrapes, messages, period, known)
+    unseen = {**_still_silent(before, samples), **given_up(scrapes, samples)}
+    found = blame(samples.measured(unseen)) if samples.are_current else before.blame
+    evidence = {**_blamed(found, samples, window.now), **unseen, **samples.by_direction}
+    lossy = lossy_links(late, window.now)
+    directions = {
+        d: replace(
+            next_status(window, d, evidence, is_lossy=link_of(*d) in lossy), delays=late.get(d, ())
+        )
+        for d in permutations((m for m, one in running.items() if one.responds), 2)
+    }
+    cuts = certain_cuts(window, found, directions)
+    return Network(
+        inputs,
+        directions,
+        cuts,
+        has_usual_period=before.has_usual_period or _has_usual_period(scrapes, period),
+        short_of_peers=frozenset(_short_of_peers(scrapes, period, directions)),
+        in_doubt_since=min(before.in_doubt_since, window.now) if cuts.candidates else inf,
+    )
+
+
+def _is_gone(one: MemberStatus) -> bool:
+    has_lasted = one.away.seconds > PAUSE_SECONDS or one.condition is not Condition.FROZEN
+    return one.condition in _GONE and has_lasted and not one.seen.heard
+
+
+def _changed_at(window: Window) -> float:
+    """Return when a member last went or returned."""
+    times = (
+        one.away.until if one.responds else one.away.since + MAX_RESPONSE_GAP_SECONDS
+        for one in statuses(window).values()
+        if one.away.seconds > PAUSE_SECONDS or _is_gone(one)
+    )
+    return max(times, default=-inf)
+
+
+def _has_usual_period(scrapes: Mapping[str, Scrapes], period: Period) -> bool:
+    spans = (own[-1].at - own[0].at if own else 0.0 for own in scrapes.values())
+    return period == USUAL_PERIOD and min(spans, default=0.0) > _PERIOD_SECONDS
+
+
+def _overdue(
+    window: Window, messages: Mapping[Direction, Flow]
+) -> Iterator[tuple[Direction, float]]:
+    """Yield what a member's election timeout shows, seconds before the counters alone would.
+
+    It has had no heartbeat from the leader, and has since asked all voters for their votes.
+    """
+    leader_id = leader(window)
+    for voter in window.voters if leader_id else ():
+        loss = not_following(window, voter.id, leader_id)
+        if loss is None or not status(window, voter.id).is_observed(Condition.ISOLATED):
+            continue
+        since = loss.since - election_timeout(window, voter.id)[0]
+        heartbeats = messages.get((leader_id, voter.id))
+        if heartbeats and heartbeats.heard_after < loss.since:
+            yield (leader_id, voter.id), since
+        # Of three members, a leader that has lost its quorum has lost both links.
+        lost_both = len(window.voters) == 3 and was_recently_leader(window, voter.id)
+        for peer in loss.agreeing:
+            if (requests := messages.get((voter.id, peer))) is None:
+                continue
+            # On a leader's link, the last bytes may be from before the cut.
+            heard_at = requests.heard_after if peer == leader_id or lost_both else requests.heard_by
+            is_due = lost_both or (
+                requests.since <= since and requests.at > loss.first_seen_at + IN_FLIGHT_SECONDS
+            )
+            asks = lost_both or window.string(voter.id, RAFT_STATE) not in ("leader", "follower")
+            if asks and is_due and heard_at < loss.since:
+                yield (voter.id, peer), since
+
+
+def _still_silent(before: Network, samples: Samples) -> dict[Direction, Sample]:
+    """Return the silent directions without a sample, as after another fault has begun or ended.
+
+    Once the receiver has counted its peers anew, only those of a blamed link stay silent.
+    """
+
+    def stays(direction: Direction) -> bool:
+        reverse = samples.by_direction.get(direction[::-1])
+        is_blamed = link_of(*direction) in before.blame.links and (not reverse or reverse.is_silent)
+        return is_blamed or not samples.is_counted(direction[1])
+
+    return {
+        direction: Sample(one.sign, one.since)
+        for direction, one in before.directions.items()
+        if one.is_silent
+        and direction not in samples.by_direction
+        and samples.members.issuperset(direction)
+        and stays(direction)
+    }
+
+
+def _blamed(found: Blame, samples: Samples, now: float) -> dict[Direction, Sample]:
+    """Return the directions that must be the silent ones, given all the counts of keepalives."""
+    others = samples.members - found.cut_off
+    links = found.links | {link_of(member, other) for member in found.cut_off for other in others}
+    return {
+        direction: Sample(Sign.KEEPALIVES_MISSING, samples.counted_since.get(direction[1], now))
+        for link in links
+        for direction in both_ways(link)
+    }
+
+
+def _short_of_peers(
+    scrapes: Mapping[str, Scrapes], period: Period, directions: Mapping[Direction, DirectionStatus]
+) -> Iterator[str]:
+    for member, own in scrapes.items():
+        states = [one.state for (_, receiver), one in directions.items() if receiver == member]
+        expected = sum(state in (LinkState.WORKING, LinkState.UNKNOWN) for state in states)
+        if may_miss_keepalives(own, expected, period):
+            yield member

@@ -1,0 +1,120 @@
+"""The status of each direction of each link between members, and who is to blame."""
+
+from collections.abc import Iterable, Mapping
+from enum import Enum, StrEnum
+from itertools import combinations, starmap
+from math import inf
+
+from msgspec import Struct, field
+
+Direction = tuple[str, str]  # the ids of the sender and of the receiver
+Link = tuple[str, str]  # the ids of two members, in sorted order
+
+
+def link_of(one: str, other: str) -> Link:
+    return (one, other) if one < other else (other, one)
+
+
+def links_among(members: Iterable[str]) -> frozenset[Link]:
+    return frozenset(combinations(sorted(members), 2))
+
+
+def both_ways(link: Link) -> tuple[Direction, Direction]:
+    return link, (link[1], link[0])
+
+
+class LinkState(StrEnum):
+    """Whether what one member sends reaches another."""
+
+    WORKING = "working"
+    LOSSY = "lossy"  # it arrives, but again and again only after TCP has sent it anew
+    CUT = "cut"
+    RECONNECTING = "reconnecting"  # a fault has ended, and TCP may not have retried yet
+    UNKNOWN = "unknown"
+
+
+class Sign(Enum):
+    """The evidence for the state of a direction, as a clause."""
+
+    MESSAGES_ARRIVE = "Raft messages from {sender} reach {receiver}"
+    KEEPALIVES_ARRIVE = "keepalives from {sender} reach {receiver}"
+    ARRIVES_LATE = "messages from {sender} reach {receiver} in late bursts"
+    MESSAGES_MISSING = "{receiver} receives none of the messages that {sender} sends"
+    NOTHING_ARRIVES = "{receiver} receives nothing from {sender}, not even keepalives"
+    KEEPALIVES_MISSING = "{receiver} receives no keepalives from {sender}"
+    GIVEN_UP = "{receiver} and {sender} call each other inactive"
+    NONE = "nothing shows whether {sender} reaches {receiver}"
+
+
+class DirectionStatus(Struct, frozen=True):
+    """Times are Unix seconds.
+
+    ``since``: when the state began. A direction that reconnects keeps the start of its silence.
+    ``retry_by``: by when TCP has retried after the last fault. ``awaits_retry``: that may be why
+    it is, or becomes, silent.
+    ``delays``: when messages arrived after a stall, recently.
+    """
+
+    state: LinkState = LinkState.UNKNOWN
+    sign: Sign = Sign.NONE
+    since: float = -inf
+    retry_by: float = -inf
+    awaits_retry: bool = False
+    delays: tuple[float, ...] = ()
+
+    @property
+    def is_silent(self) -> bool:
+        return self.state in (LinkState.CUT, LinkState.RECONNECTING)
+
+
+class Blame(Struct, frozen=True):
+    """The fewest faults that explain which directions are silent.
+
+    ``cut_off``: the members that reach none of the largest group. If no group is the largest, all.
+    ``links``: the other cut links.
+    ``candidates``: links of which some are cut. The measurements cannot tell which.
+    """
+
+    cut_off: frozenset[str] = frozenset()
+    links: frozenset[Link] = frozenset()
+    candidates: frozenset[Link] = frozenset()
+
+    def cuts(self, link: Link) -> bool:
+        """Return whether the link is cut, or leads to a member that is cut off."""
+        return link in self.links or not self.cut_off.isdisjoint(link)
+
+
+class Network(Struct, frozen=True):
+    """The links of a cluster, as of its latest scrapes.
+
+    ``inputs``: what they were computed from.
+    ``has_usual_period``: the keepalives were seen to have etcd's default period.
+    ``short_of_peers``: the members that get too few keepalives, for a reason not yet known.
+    ``in_doubt_since``: since when the blame has had candidates.
+    """
+
+    inputs: tuple[object, ...] = ()
+    directions: Mapping[Direction, DirectionStatus] = field(default_factory=dict)
+    blame: Blame = Blame()
+    has_usual_period: bool = False
+    short_of_peers: frozenset[str] = frozenset()
+    in_doubt_since: float = inf
+
+    def direction(self, sender: str, receiver: str) -> DirectionStatus:
+        return self.directions.get((sender, receiver), _UNKNOWN)
+
+    def touching(self, member: str) -> list[DirectionStatus]:
+        """Return the directions from and to a member."""
+        return [one for direction, one in self.directions.items() if member in direction]
+
+    @property
+    def cut(self) -> frozenset[Link]:
+        """Return the links that are blamed, alone or with a member."""
+        return frozenset(filter(self.blame.cuts, starmap(link_of, self.directions)))
+
+    def links_in(self, state: LinkState) -> frozenset[Link]:
+        """Return the links that have this state in at least one direction."""
+        return frozenset(link_of(*d) for d, one in self.directions.items() if one.state is state)
+
+
+_UNKNOWN = DirectionStatus()

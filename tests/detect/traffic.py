@@ -1,0 +1,44 @@
+"""Traffic counters as rafthttp keeps them: each stream has keepalives at its own phase."""
+
+from math import floor, inf
+from random import Random
+
+from etcdscope.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Scrape
+
+HEARTBEAT_BYTES = 470
+
+
+def scrapes(members, times, *, lost="", closed="", seed=0, sizes=None, period=None, lost_at=-inf):
+    """Members are letters, and "a" leads. "bc" in ``lost``: what b sends does not reach c.
+
+    In ``closed``, b has no stream to c, and does not even send.
+    """
+    random, period = Random(seed), period or SHORTEST_PERIOD_SECONDS
+    spread = random.choice((0.01, period))  # members that start together beat together
+    start = random.uniform(0, period)
+    streams = [a + b for a in members for b in members if a != b]
+    phases = {stream: [start + random.uniform(0, spread) for _ in "12"] for stream in streams}
+
+    def beats(stream, at):
+        counts = (floor((100 + at - phase) / period) for phase in phases[stream])
+        return 0 if stream in closed.split() else sum(counts)
+
+    def messages(stream, at):
+        return HEARTBEAT_BYTES * floor(100 + 10 * at) * ("a" in stream)
+
+    def counters(member, at):
+        size, peers = (sizes or {}).get(member, 30), members.replace(member, "")
+        until = {p: min(at, max(lost_at, -1)) if p + member in lost.split() else at for p in peers}
+        keepalives = sum(
+            beats(p + member, until[p] - random.uniform(0, 0.1) * (until[p] == at)) for p in peers
+        )
+        return Scrape(
+            at,
+            size * keepalives,
+            {p: messages(p + member, until[p]) for p in peers if "a" in p + member},
+            {p: size * beats(member + p, at) + messages(member + p, at) for p in peers},
+            frozenset(p for p in peers if member + p in closed.split()),
+            pair_bytes=2 * size,
+        )
+
+    return {member: [counters(member, at) for at in times] for member in members}
