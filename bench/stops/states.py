@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import combinations
 from random import Random
 from typing import Final
 
@@ -38,10 +39,15 @@ class State:
 _RESTARTING: Final = ("diverge", "peer-certificate")
 # Each of these takes hold of a process, so a member can have only one.
 ON_PROCESS: Final = ("kill", "freeze", "disk-hang", "slow-disk")
+# Each so many seeds have five voters with two cut links.
+TWO_CUTS_EVERY: Final = 7
 
 
 def draw(seed: int) -> State:
     random = Random(seed)
+    if seed % TWO_CUTS_EVERY == 0:
+        links = random.sample([*combinations(range(5), 2)], 2)
+        return State(5, tuple(Damage("cut-pair", link) for link in links))
     voters = random.choice((3, 3, 5))
     kinds = (_link, _link, _link, _disk, _process, _certificate, _files)
     count = random.choices((0, 1, 2), (1, 3, 2) if voters == 3 else (1, 1, 4))[0]

@@ -30,8 +30,8 @@ STEP_SECONDS = 0.05
 REPLICATION_TIMEOUT_SECONDS, IDLE_STREAM_TIMEOUT_SECONDS = 9.0, 90.0
 PROBER_SECONDS = 30.0  # between two measurements of a peer's round-trip time
 REQUEST_TIMEOUT_SECONDS = 7.0
-# Bytes a second to one peer: to keep its streams open, from a leader, and to a leader.
-KEEPALIVE_BYTES, HEARTBEAT_BYTES, RESPONSE_BYTES = 36.0, 800.0, 450.0
+# Bytes a second to one peer: from a leader, to a leader, and from a member that asks for votes.
+HEARTBEAT_BYTES, RESPONSE_BYTES, VOTE_BYTES = 800.0, 450.0, 49.0
 ENTRY_BYTES = 100.0
 # Under writes, a linearizable read waits for this many fsyncs of its member or of the leader.
 FSYNCS_PER_READ = 2.7
@@ -218,6 +218,11 @@ class SimMember:
         return self.alive and self.closes_at is None and now >= self.ready_at
 
     @property
+    def keepalive_bytes(self) -> float:
+        """Return the size of one peer's two keepalives."""
+        return 40.0 if self.version.startswith("3.6") else 60.0
+
+    @property
     def election_timeout(self) -> float:
         """Return a timeout between 1 and 2 s. Real raft draws a new one for each election."""
         return 1.2 + 0.15 * (self.index % 6)
@@ -250,6 +255,7 @@ class SimCluster:
         # By member and silent peer: since when, and whether writes were committed all that time.
         self._silent_since: dict[tuple[str, str], tuple[float, bool]] = {}
         self._stalled = 0.0  # seconds since the last commit
+        self.keepalive_seconds = 5 / 3  # a third of --raft-read-timeout
         self.agent_lag = 0.0
         self.agent_signals: dict[tuple[Signal, str], float] = {}
         self.count_history = CountHistory()
@@ -471,8 +477,11 @@ class SimCluster:
         if self._has_streams(a, b):
             self._silent_since.pop((a.id, b.id), None)
             a.active[b.id] = True
-            self._count_traffic(a, b, passed)
+            self._count_sent(a, b, passed)
+            self._count_received(a, b, passed)
             return
+        if a.active.get(b.id):  # it writes to the stream until it gives that up
+            self._count_sent(a, b, passed)
         since, replicating = self._silent_since.setdefault((a.id, b.id), (self.now, True))
         if replicating and self._stalled:
             self._silent_since[a.id, b.id] = since, False
@@ -490,21 +499,35 @@ class SimCluster:
         cut = a.isolated or b.isolated or (self.cut and frozenset((a.id, b.id)) in self.cut)
         return running and not cut
 
-    def _count_traffic(self, a: SimMember, b: SimMember, passed: float) -> None:
+    def _keepalives(self, sender: SimMember, passed: float) -> int:
+        """Return how often the member's streams have had a keepalive in the last step."""
+        phase, period = 0.37 * sender.index, self.keepalive_seconds
+        return int((self.now + phase) / period) - int((self.now - passed + phase) / period)
+
+    def _raft_bytes(self, sender: SimMember, receiver: SimMember) -> float:
         """Followers exchange only keepalives, unless one of them asks for votes."""
-        counters, entries = a.counters, HEARTBEAT_BYTES + ENTRY_BYTES * self.writes
-        sent = KEEPALIVE_BYTES
-        counters.keepalives += KEEPALIVE_BYTES * passed
+        if not sender.alive:
+            return 0.0
+        if sender.role is LEADER:
+            return HEARTBEAT_BYTES + ENTRY_BYTES * self.writes + receiver.conditions.bulk
+        if sender.role is Role.PRE_CANDIDATE:
+            return VOTE_BYTES
+        replies = sender.lead == receiver.id and self.connected(sender, receiver)
+        return RESPONSE_BYTES if replies else 0.0
+
+    def _count_sent(self, a: SimMember, b: SimMember, passed: float) -> None:
+        octets = self._keepalives(a, passed) * a.keepalive_bytes + self._raft_bytes(a, b) * passed
+        a.counters.sent[b.id] = a.counters.sent.get(b.id, 0.0) + octets
+
+    def _count_received(self, a: SimMember, b: SimMember, passed: float) -> None:
+        counters = a.counters
+        counters.keepalives += self._keepalives(b, passed) * a.keepalive_bytes
         if a.alive and b.alive:
-            if a.role is LEADER:
-                sent += entries + b.conditions.bulk
-            elif a.lead == b.id:
-                sent += RESPONSE_BYTES
             if int(self.now / PROBER_SECONDS) != int((self.now - passed) / PROBER_SECONDS):
                 counters.rtts.setdefault(b.id, Counted()).add(b.conditions.claims, 1.0)
             if LEADER in (a.role, b.role) or b.role is Role.PRE_CANDIDATE:
+                entries = HEARTBEAT_BYTES + ENTRY_BYTES * self.writes
                 counters.received[b.id] = counters.received.get(b.id, 0.0) + entries * passed
-        counters.sent[b.id] = counters.sent.get(b.id, 0.0) + sent * passed
 
     def replicates_to(self, leader: SimMember, peer: SimMember) -> bool:
         """Return whether the leader still sends entries without waiting for each response."""

@@ -125,6 +125,8 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
     if fault.kind is Kind.NO_QUORUM:  # hung disks, or the fault of the only member, say more
         reasons = run.truth.of(Kind.HUNG_DISK, *(ABSENT if run.truth.has_one_voter else ()))
         kinds += [one.kind for one in reasons if one.start == fault.start]
+    if fault.kind is Kind.CUT_LINK and any(_has_no_link(run, m, at) for m in fault.members):
+        kinds.append(Kind.ISOLATED)
     # A hidden member is a lacking source about its peers, until it has been scraped again.
     recently = at - _scrape_seconds(run), at
     hidden = any(one.overlaps(*recently) for one in run.truth.of(Kind.HIDDEN) if one != fault)
@@ -134,6 +136,16 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
     causes = {one for kind in kinds for one in right_causes(kind, scraped=scraped, lacking=lacking)}
     exits = [one for one in run.truth.of(*ABSENT) if fault.members <= one.members]
     return causes if len(exits) > 1 else causes - {"member-restarting"}
+
+
+def _has_no_link(run: Run, member: str, at: float) -> bool:
+    """Return whether each peer of the member is gone, or behind a cut link."""
+    faults = run.truth.of(Kind.CUT_LINK, Kind.ISOLATED, *ABSENT)
+    present = (one for one in faults if one.overlaps(at - CLOSE_SECONDS, at))
+    lost = (
+        one.members for one in present if one.kind is not Kind.CUT_LINK or member in one.members
+    )
+    return len({member}.union(*lost)) >= len(run.scenario.members)
 
 
 def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
@@ -211,6 +223,19 @@ def no_healthy_member_is_blamed(run: Run) -> Iterator[tuple[str, str]]:
                     f"blames-healthy {incident.cause}",
                     f"A healthy member is blamed: {at:.0f}s {incident.cause}: {incident.summary}",
                 )
+                break
+
+
+def both_ends_of_a_blamed_link_are_right(run: Run) -> Iterator[tuple[str, str]]:
+    """The link itself is cut, or one end has a fault of its own. Two other cuts do not count."""
+    lookback = _lookback_seconds(run)
+    for thread in threads_of(run.notifications):
+        since = thread.updates[0][0] - lookback
+        for at, incident in thread.updates:
+            ends = {incident.subject.name, incident.subject.to}
+            faults = (fault for fault in run.truth.faults if fault.overlaps(since, at))
+            if incident.subject.to and not any(f.members and f.members <= ends for f in faults):
+                yield "blames-link", f"A healthy link is blamed: {at:.0f}s {incident.summary}"
                 break
 
 
@@ -360,6 +385,7 @@ DIAGNOSIS_RULES: Sequence[Rule] = (
     the_impact_follows_from_the_quorum,
     each_problem_pages_once,
     no_healthy_member_is_blamed,
+    both_ends_of_a_blamed_link_are_right,
     healthy_is_said_only_on_evidence,
     less_access_is_never_healthier,
     no_verdict_contradicts_itself,

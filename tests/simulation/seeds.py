@@ -3,6 +3,7 @@
 import random
 from collections.abc import Callable
 
+from tests.simulation import link_seeds
 from tests.simulation.kubernetes_seeds import with_kubernetes
 from tests.simulation.lag_seeds import with_lag
 from tests.simulation.pages import SHUTDOWN_GRACE_SECONDS
@@ -261,6 +262,8 @@ LACKS = (
 
 
 def scenario_of(seed: int) -> Scenario:
+    if seed >= link_seeds.FIRST_SEED:
+        return link_seeds.scenario_of(seed)
     return with_lag(with_kubernetes(etcd_scenario_of(seed), seed), seed)
 
 

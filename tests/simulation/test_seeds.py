@@ -17,6 +17,7 @@ from tests.simulation.simulate import (
     known_failures,
     simulate,
 )
+from tests.simulation.truth import Kind
 
 KNOWN = known_failures()
 FIXED = known_failures(FIXED_FAILURES)
@@ -37,6 +38,11 @@ KUBERNETES_SEEDS = (
 LAG_SEEDS = (
     pytest.param(2027, marks=pytest.mark.replay),
     *(pytest.param(seed, marks=NIGHTLY) for seed in (2005, 2008, 2012, 2024, 2043)),
+)
+# Two cut links: of one follower, of the leader beside a dead member, and beside an isolated one.
+LINK_SEEDS = (
+    pytest.param(10003, marks=pytest.mark.replay),
+    *(pytest.param(seed, marks=NIGHTLY) for seed in (10001, 10002, 10010, 10011, 10015)),
 )
 # Only these violations need the history to be read and the recording to be replayed.
 FOUND_BY_REVIEW = ("false-past", "replay-differs")
@@ -71,6 +77,14 @@ def test_a_seed_with_a_late_agent_breaks_no_rule(seed):
     run = simulate(seed)
 
     assert run.truth.lags
+    assert not violations(run), f"To repeat it: {command_to_repeat(seed)}"
+
+
+@pytest.mark.parametrize("seed", LINK_SEEDS)
+def test_a_seed_with_several_cut_links_breaks_no_rule(seed):
+    run = simulate(seed, review=False)
+
+    assert len(run.truth.of(Kind.CUT_LINK)) == 2
     assert not violations(run), f"To repeat it: {command_to_repeat(seed)}"
 
 
