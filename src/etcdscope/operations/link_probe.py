@@ -56,7 +56,9 @@ async def measure_links(
         readable = [member for member in running if failures[member.id] < MAX_FAILURES]
         period = keepalive_period(scrapes)
         links = follower_links(scrapes, period, followers)
-        seconds = MAX_SECONDS if period == USUAL_PERIOD else MAX_SECONDS_WITH_RARE_KEEPALIVES
+        seconds = (
+            MAX_SECONDS if period.high == USUAL_PERIOD.high else MAX_SECONDS_WITH_RARE_KEEPALIVES
+        )
         is_known = links.unseen.isdisjoint(links_among(member.id for member in readable))
         if is_known or clock.now() - began >= seconds:
             return links

@@ -64,10 +64,14 @@ def pair_bytes(version: str | None) -> float:
 
 
 class Period(Struct, frozen=True):
-    """The time between two keepalives is at least ``low`` seconds, and at most ``high``."""
+    """The time between two keepalives is at least ``low`` seconds, and at most ``high``.
+
+    ``is_assumed``: no stream shows it, so it is taken to be etcd's default.
+    """
 
     low: float = SHORTEST_PERIOD_SECONDS
     high: float = SHORTEST_PERIOD_SECONDS
+    is_assumed: bool = False
 
     def beats(self, first: Scrape, last: Scrape, jitter: float = JITTER_SECONDS) -> tuple[int, int]:
         """Return the fewest and the most keepalives of one stream between two scrapes."""
@@ -79,7 +83,7 @@ USUAL_PERIOD: Final = Period()
 
 
 def keepalive_period(scrapes: Mapping[str, Scrapes]) -> Period:
-    """Measure it on the open streams that carry nothing else. Without any, it is the usual one."""
+    """Measure it on the open streams that carry nothing else."""
     lows, highs = [], []
     for member, own in scrapes.items():
         for peer in scrapes.keys() - {member} if len(own) > 1 else ():
@@ -92,7 +96,9 @@ def keepalive_period(scrapes: Mapping[str, Scrapes]) -> Period:
                 return USUAL_PERIOD
             lows.append((seconds - doubt) / (beats + 1))
             highs.append((seconds + doubt) / (beats - 1) if beats > 1 else inf)
-    return Period(max(min(lows), SHORTEST_PERIOD_SECONDS), min(highs)) if lows else USUAL_PERIOD
+    if not lows:
+        return Period(is_assumed=True)
+    return Period(max(min(lows), SHORTEST_PERIOD_SECONDS), min(highs))
 
 
 def _keeps_pace(scrapes: Scrapes, peer: str) -> bool:

@@ -5,6 +5,7 @@ seconds but still advances. Over a cut link it stops. A slow disk also makes it 
 follower's fsyncs are slow.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
 from statistics import median
@@ -186,14 +187,12 @@ def _loses_on_all_links(
     window: Window, member: str, lossy: Collection[Link], limits: Limits
 ) -> bool:
     """Return whether one member explains the lossy links better than as many faults would."""
-    own = sum(member in link for link in lossy)
+    counts = Counter(end for link in lossy for end in link)
+    own = counts.pop(member, 0)
     if limits.hysteresis_applied:
         return own > 0
-    return (
-        own >= max(min(len(_peers(window, member)), MAX_LINKS_OF_ONE_FAULT), 2)
-        and own == max(sum(m.id in link for link in lossy) for m in window.members)
-        and not all(sum(m.id in link for link in lossy) == own for m in window.members)
-    )
+    needed = max(min(len(_peers(window, member)), MAX_LINKS_OF_ONE_FAULT), 2)
+    return own >= needed and own > max(counts.values())
 
 
 def _stalling_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
