@@ -3,7 +3,7 @@
 from math import floor, inf
 from random import Random
 
-from etcdscope.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Scrape
+from etcdscope.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Traffic
 
 HEARTBEAT_BYTES = 470
 
@@ -32,7 +32,7 @@ def scrapes(members, times, *, lost="", closed="", seed=0, sizes=None, period=No
         keepalives = sum(
             beats(p + member, until[p] - random.uniform(0, 0.1) * (until[p] == at)) for p in peers
         )
-        return Scrape(
+        return Traffic(
             at,
             size * keepalives,
             {p: messages(p + member, until[p]) for p in peers if "a" in p + member},

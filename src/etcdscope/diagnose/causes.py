@@ -115,10 +115,10 @@ def subjects_overlap(first: Subject, second: Subject) -> bool:
 
 def concern_same_place(first: tuple[str, Subject], second: tuple[str, Subject]) -> bool:
     """Loss follows its member from leader to leader, but a cut stays on its own link."""
-    is_cut = first[0] in CUT or second[0] in CUT
-    if is_cut and _are_different_links(first[1], second[1]):
-        return False
-    return subjects_overlap(first[1], second[1])
+    if not _are_different_links(first[1], second[1]) or CUT.isdisjoint((first[0], second[0])):
+        return subjects_overlap(first[1], second[1])
+    (_, cut), (cause, other) = sorted((first, second), key=lambda key: key[0] not in CUT)
+    return cause not in CUT and cut.touches(other.to)  # that end is the follower
 
 
 def may_take_quorum(cause: str) -> bool:

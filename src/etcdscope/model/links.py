@@ -33,7 +33,7 @@ class LinkState(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Sign(Enum):
+class LinkSign(Enum):
     """The evidence for the state of a direction, as a clause."""
 
     MESSAGES_ARRIVE = "Raft messages from {sender} reach {receiver}"
@@ -56,7 +56,7 @@ class DirectionStatus(Struct, frozen=True):
     """
 
     state: LinkState = LinkState.UNKNOWN
-    sign: Sign = Sign.NONE
+    sign: LinkSign = LinkSign.NONE
     since: float = -inf
     retry_by: float = -inf
     awaits_retry: bool = False
@@ -84,7 +84,7 @@ class Blame(Struct, frozen=True):
         return link in self.links or not self.cut_off.isdisjoint(link)
 
 
-class Network(Struct, frozen=True):
+class LinkStatuses(Struct, frozen=True):
     """The links of a cluster, as of its latest scrapes.
 
     ``inputs``: what they were computed from.

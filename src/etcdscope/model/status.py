@@ -71,7 +71,7 @@ class Sighting(Struct, frozen=True):
     heard: bool | None = None
 
 
-class Absence(Struct, frozen=True):
+class TimeAway(Struct, frozen=True):
     """A time in which a member did not respond. ``until`` is the present while that goes on."""
 
     since: float = -inf
@@ -100,7 +100,7 @@ class MemberStatus(Struct, frozen=True, kw_only=True):
     seen: Sighting = Sighting(Indication.NOT_ASKED)
     stale: bool = False
     responds: bool = False
-    away: Absence = Absence()
+    away: TimeAway = TimeAway()
     service: Service = Service.UNKNOWN
     unserved_since: float = inf
     impaired_since: float = inf

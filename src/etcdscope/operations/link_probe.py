@@ -8,9 +8,9 @@ from typing import Final
 from etcdscope.detect.facts.arrivals import (
     KEEPALIVE_SENDER_ID,
     USUAL_PERIOD,
-    Period,
-    Scrape,
+    KeepalivePeriod,
     Scrapes,
+    Traffic,
     keepalive_period,
     pair_bytes,
 )
@@ -43,7 +43,7 @@ async def measure_links(
     """Return once all links that can be seen are known, usually in 2 to 4 s."""
     running = [member for member in cluster.members if not member.down]
     followers = links_among(member.id for member in _followers(cluster))
-    scrapes: dict[str, list[Scrape]] = {member.id: [] for member in running}
+    scrapes: dict[str, list[Traffic]] = {member.id: [] for member in running}
     failures = dict.fromkeys(scrapes, 0)
 
     async def scrape(member: MemberFacts) -> None:
@@ -66,7 +66,7 @@ async def measure_links(
 
 
 def follower_links(
-    scrapes: Mapping[str, Scrapes], period: Period, followers: frozenset[Link]
+    scrapes: Mapping[str, Scrapes], period: KeepalivePeriod, followers: frozenset[Link]
 ) -> FollowerLinks:
     """Return the state of these links, by the same rules as the agent's status of the links."""
     measured = sample(scrapes, flows(scrapes), period).measured()
@@ -97,7 +97,7 @@ def _followers(cluster: ClusterState) -> list[MemberFacts]:
     return [m for m in cluster.members if m.healthy and m.id != cluster.leader_id]
 
 
-async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock) -> Scrape | None:
+async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock) -> Traffic | None:
     began = clock.now()
     try:
         async with asyncio.timeout(METRICS_SECONDS):
@@ -115,4 +115,4 @@ async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock
     keepalives = received.pop(KEEPALIVE_SENDER_ID, 0.0)  # the series appears with the first one
     inactive = frozenset(peer.decode() for peer in _INACTIVE.findall(page))
     size = pair_bytes(member.version)
-    return Scrape(began + half, keepalives, received, sent, inactive, half, size)
+    return Traffic(began + half, keepalives, received, sent, inactive, half, size)

@@ -4,7 +4,7 @@ from itertools import combinations, permutations
 
 import pytest
 
-from etcdscope.detect.status.blame import Measured, blame
+from etcdscope.detect.status.blame import LinkEvidence, blame
 from etcdscope.model.links import Blame, link_of, links_among
 
 
@@ -19,7 +19,9 @@ def measured(members, cut, leader="a"):
     busy = {direction for direction in directions if leader in direction}
     counts = {m: sum(receiver == m for _, receiver in silent - busy) for m in members}
     unheard = {member: (count, count) for member, count in counts.items()}
-    return Measured(frozenset(members), frozenset(busy - silent), frozenset(busy & silent), unheard)
+    return LinkEvidence(
+        frozenset(members), frozenset(busy - silent), frozenset(busy & silent), unheard
+    )
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ MIN_STALL_SECONDS: Final = 0.8
 MAX_CAMPAIGN_BYTES: Final = 130.0
 
 
-class Scrape(Struct, frozen=True):
+class Traffic(Struct, frozen=True):
     """The byte counters of a member, which etcd read within ``uncertainty`` seconds of ``at``.
 
     ``inactive``: the peers to which it has given up its connections.
@@ -52,7 +52,7 @@ class Scrape(Struct, frozen=True):
     pair_bytes: float = 60.0
 
 
-Scrapes = Sequence[Scrape]  # of one process, oldest first
+Scrapes = Sequence[Traffic]  # of one process, oldest first
 
 
 def pair_bytes(version: str | None) -> float:
@@ -63,7 +63,7 @@ def pair_bytes(version: str | None) -> float:
 # --- keepalives ----------------------------------------------------------------------------------
 
 
-class Period(Struct, frozen=True):
+class KeepalivePeriod(Struct, frozen=True):
     """The time between two keepalives is at least ``low`` seconds, and at most ``high``.
 
     ``is_assumed``: no stream shows it, so it is taken to be etcd's default.
@@ -73,16 +73,18 @@ class Period(Struct, frozen=True):
     high: float = SHORTEST_PERIOD_SECONDS
     is_assumed: bool = False
 
-    def beats(self, first: Scrape, last: Scrape, jitter: float = JITTER_SECONDS) -> tuple[int, int]:
+    def beats(
+        self, first: Traffic, last: Traffic, jitter: float = JITTER_SECONDS
+    ) -> tuple[int, int]:
         """Return the fewest and the most keepalives of one stream between two scrapes."""
         seconds, doubt = _span(first, last, jitter)
         return max(floor((seconds - doubt) / self.high), 0), ceil((seconds + doubt) / self.low)
 
 
-USUAL_PERIOD: Final = Period()
+USUAL_PERIOD: Final = KeepalivePeriod()
 
 
-def keepalive_period(scrapes: Mapping[str, Scrapes]) -> Period:
+def keepalive_period(scrapes: Mapping[str, Scrapes]) -> KeepalivePeriod:
     """Measure it on the open streams that carry nothing else."""
     lows, highs = [], []
     for member, own in scrapes.items():
@@ -97,8 +99,8 @@ def keepalive_period(scrapes: Mapping[str, Scrapes]) -> Period:
             lows.append((seconds - doubt) / (beats + 1))
             highs.append((seconds + doubt) / (beats - 1) if beats > 1 else inf)
     if not lows:
-        return Period(is_assumed=True)
-    return Period(max(min(lows), SHORTEST_PERIOD_SECONDS), min(highs))
+        return KeepalivePeriod(is_assumed=True)
+    return KeepalivePeriod(max(min(lows), SHORTEST_PERIOD_SECONDS), min(highs))
 
 
 def _keeps_pace(scrapes: Scrapes, peer: str) -> bool:
@@ -118,7 +120,7 @@ class Heard(Struct, frozen=True):
     since: float
 
 
-def peers_heard(scrapes: Scrapes, peers: int, period: Period, jitter: float) -> Heard:
+def peers_heard(scrapes: Scrapes, peers: int, period: KeepalivePeriod, jitter: float) -> Heard:
     """Return the narrowest range that the latest scrapes agree on.
 
     For example, each stream has one or two keepalives in any 3 s. So 240 bytes in that time are
@@ -143,7 +145,7 @@ def peers_heard(scrapes: Scrapes, peers: int, period: Period, jitter: float) -> 
     return heard
 
 
-def may_miss_keepalives(scrapes: Scrapes, peers: int, period: Period) -> bool:
+def may_miss_keepalives(scrapes: Scrapes, peers: int, period: KeepalivePeriod) -> bool:
     """Return whether one of the latest keepalives has not arrived."""
     for first in reversed(scrapes[:-1]):
         if due := period.beats(first, scrapes[-1])[0]:
@@ -151,13 +153,13 @@ def may_miss_keepalives(scrapes: Scrapes, peers: int, period: Period) -> bool:
     return False
 
 
-def backlogs(scrapes: Scrapes, period: Period) -> list[float]:
+def backlogs(scrapes: Scrapes, period: KeepalivePeriod) -> list[float]:
     """Return when a single peer's keepalives came in a burst that made up for a pause.
 
     More keepalives in all than one peer sends are no backlog, but those of a second peer.
     """
 
-    def exceed(first: Scrape, last: Scrape) -> bool:
+    def exceed(first: Traffic, last: Traffic) -> bool:
         return _pairs(first, last) > period.beats(first, last)[1]
 
     times = [-inf]
@@ -170,11 +172,11 @@ def backlogs(scrapes: Scrapes, period: Period) -> list[float]:
     return times[1:]
 
 
-def _pairs(first: Scrape, last: Scrape) -> float:
+def _pairs(first: Traffic, last: Traffic) -> float:
     return (last.keepalives - first.keepalives) / last.pair_bytes
 
 
-def _span(first: Scrape, last: Scrape, jitter: float) -> tuple[float, float]:
+def _span(first: Traffic, last: Traffic, jitter: float) -> tuple[float, float]:
     """Return the seconds between two scrapes, and by how much that may be wrong."""
     return last.at - first.at, jitter + first.uncertainty + last.uncertainty
 
@@ -212,14 +214,14 @@ def flow(scrapes: Mapping[str, Scrapes], sender: str, receiver: str) -> Flow:
     return Flow(own[0].at, own[-1].at, heard_after, heard_by, missed, tuple(delays))
 
 
-def _sent_raft(before: Scrape, after: Scrape, peer: str) -> bool:
+def _sent_raft(before: Traffic, after: Traffic, peer: str) -> bool:
     """Return whether the bytes sent are too many for keepalives, or not whole keepalives."""
     octets = after.sent.get(peer, 0.0) - before.sent.get(peer, 0.0)
     return octets > USUAL_PERIOD.beats(before, after)[1] * after.pair_bytes or octets % 10 > 0
 
 
 def _between(
-    sends: Sequence[tuple[Scrape, Scrape]], first: Scrape, last: Scrape
+    sends: Sequence[tuple[Traffic, Traffic]], first: Traffic, last: Traffic
 ) -> tuple[tuple[float, float], ...]:
     """Return the sender's intervals that lie wholly between two scrapes of the receiver."""
     start, end = first.at + first.uncertainty, last.at - last.uncertainty - IN_FLIGHT_SECONDS
@@ -231,7 +233,7 @@ def _between(
 
 
 def _has_stalled(
-    sends: Sequence[tuple[Scrape, Scrape]], peer: str, first: Scrape, last: Scrape
+    sends: Sequence[tuple[Traffic, Traffic]], peer: str, first: Traffic, last: Traffic
 ) -> bool:
     """Return whether the sender kept sending while nothing arrived between these scrapes.
 

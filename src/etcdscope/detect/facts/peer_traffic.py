@@ -5,7 +5,7 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.detect.facts.agent_lag import range_widths, total_lag
-from etcdscope.detect.facts.arrivals import KEEPALIVE_SENDER_ID, Scrape, pair_bytes
+from etcdscope.detect.facts.arrivals import KEEPALIVE_SENDER_ID, Traffic, pair_bytes
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     METRICS_SECONDS,
@@ -30,7 +30,7 @@ def scraped_at(window: Window, member: str) -> float | None:
     return max(window.columns(member, PEER_RECEIVED_BYTES, peer).newest.at for peer in peers)
 
 
-def scrapes_of(window: Window, member: str, over: float = LOOKBACK_SECONDS) -> list[Scrape]:
+def scrapes_of(window: Window, member: str, over: float = LOOKBACK_SECONDS) -> list[Traffic]:
     """Return the scrapes of the member's present process. A counter without a series is 0."""
     sent, received, active = (
         _by_time(window, member, signal, over)
@@ -45,7 +45,7 @@ def scrapes_of(window: Window, member: str, over: float = LOOKBACK_SECONDS) -> l
         half = (took + widths.get(at, 0.0)) / 2
         keepalives = received[at].pop(KEEPALIVE_SENDER_ID, 0.0)
         inactive = frozenset(peer for peer, is_active in active[at].items() if not is_active)
-        scrapes.append(Scrape(at - half, keepalives, received[at], sent[at], inactive, half, size))
+        scrapes.append(Traffic(at - half, keepalives, received[at], sent[at], inactive, half, size))
     restarts = (n for n, pair in enumerate(pairwise(scrapes), 1) if _has_restarted(*pair))
     return scrapes[max(restarts, default=0) :]
 
@@ -60,5 +60,5 @@ def _by_time(
     return rows
 
 
-def _has_restarted(before: Scrape, after: Scrape) -> bool:
+def _has_restarted(before: Traffic, after: Traffic) -> bool:
     return any(after.sent.get(peer, 0.0) < octets for peer, octets in before.sent.items())

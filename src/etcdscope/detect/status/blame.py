@@ -13,7 +13,7 @@ MAX_FAULTS: Final = 4
 Fault = frozenset[Direction]  # the directions that it silences
 
 
-class Measured(Struct, frozen=True):
+class LinkEvidence(Struct, frozen=True):
     """What is known of the directions among the members that run.
 
     ``unheard``: by receiver, at least and at most how many of its other directions are silent.
@@ -30,7 +30,7 @@ class Measured(Struct, frozen=True):
         return directions - self.working - self.silent
 
 
-def blame(measured: Measured) -> Blame:
+def blame(measured: LinkEvidence) -> Blame:
     """A fault is a cut link, or the loss of all links between a minority and the others.
 
     What all smallest explanations share is blamed. The rest of them are the candidates.
@@ -48,7 +48,7 @@ def blame(measured: Measured) -> Blame:
     return _shared([_described(measured.members, measured.silent)], [measured.silent | suspected])
 
 
-def _possible_faults(measured: Measured) -> Iterator[Fault]:
+def _possible_faults(measured: LinkEvidence) -> Iterator[Fault]:
     members = measured.members
     for link in links_among(members):
         yield frozenset(both_ways(link)) - measured.working
@@ -59,7 +59,7 @@ def _possible_faults(measured: Measured) -> Iterator[Fault]:
                 yield frozenset(across)
 
 
-def _unexplained(measured: Measured, silenced: Fault) -> frozenset[Direction]:
+def _unexplained(measured: LinkEvidence, silenced: Fault) -> frozenset[Direction]:
     """Return directions of which a further fault must silence one; none if all is explained."""
     if missing := measured.silent - silenced:
         return frozenset({min(missing)})
@@ -69,7 +69,9 @@ def _unexplained(measured: Measured, silenced: Fault) -> frozenset[Direction]:
     return frozenset()
 
 
-def _extended(measured: Measured, silenced: Fault, faults: Collection[Fault]) -> Iterator[Fault]:
+def _extended(
+    measured: LinkEvidence, silenced: Fault, faults: Collection[Fault]
+) -> Iterator[Fault]:
     """Yield the explanations with one more fault that leave no receiver too few peers."""
     needed = _unexplained(measured, silenced)
     for more in (silenced | fault for fault in faults if fault & needed):

@@ -13,8 +13,8 @@ from etcdscope.model.links import (
     Direction,
     DirectionStatus,
     Link,
+    LinkSign,
     LinkState,
-    Sign,
     both_ways,
     link_of,
 )
@@ -52,14 +52,14 @@ def certain_cuts(window: Window, found: Blame, directions: Directions) -> Blame:
 def _is_certain(window: Window, link: Link, directions: Directions) -> bool:
     silent = [one for d in both_ways(link) if (one := directions[d]).is_silent]
     signs, seconds = {one.sign for one in silent}, window.now - min(one.since for one in silent)
-    lacks_messages = not signs.isdisjoint((Sign.MESSAGES_MISSING, Sign.NOTHING_ARRIVES))
+    lacks_messages = not signs.isdisjoint((LinkSign.MESSAGES_MISSING, LinkSign.NOTHING_ARRIVES))
     if not (lacks_messages or silent[1:]):
         return False  # a peer that sends its messages as POST requests sends no keepalives
     if _may_be_lossy(window, link, directions):
         return seconds >= MAX_STALL_SECONDS
     if _has_lost_leader(window, link):
         return seconds >= MIN_CUT_SECONDS
-    if Sign.NOTHING_ARRIVES in signs:
+    if LinkSign.NOTHING_ARRIVES in signs:
         return seconds >= (MIN_CUT_SECONDS if silent[1:] else ONE_DIRECTION_SECONDS)
     return seconds >= (KEEPALIVES_SECONDS if silent[1:] else MAX_STALL_SECONDS)
 

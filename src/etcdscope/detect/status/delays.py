@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from itertools import permutations
 from typing import Final
 
-from etcdscope.detect.facts.arrivals import Flow, Period, Scrapes, backlogs
+from etcdscope.detect.facts.arrivals import Flow, KeepalivePeriod, Scrapes, backlogs
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.disk import has_slow_fsyncs
 from etcdscope.detect.facts.peer_traffic import LOOKBACK_SECONDS
@@ -24,7 +24,7 @@ def delays(
     window: Window,
     scrapes: Mapping[str, Scrapes],
     messages: Mapping[Direction, Flow],
-    period: Period,
+    period: KeepalivePeriod,
     changed_at: float,
 ) -> dict[Direction, tuple[float, ...]]:
     """Return when each direction delivered late. A process that pauses makes that unknown.

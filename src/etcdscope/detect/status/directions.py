@@ -14,13 +14,13 @@ from etcdscope.detect.facts.arrivals import (
     SHORTEST_PERIOD_SECONDS,
     Flow,
     Heard,
-    Period,
+    KeepalivePeriod,
     Scrapes,
     flow,
     peers_heard,
 )
-from etcdscope.detect.status.blame import Measured
-from etcdscope.model.links import Direction, Sign
+from etcdscope.detect.status.blame import LinkEvidence
+from etcdscope.model.links import Direction, LinkSign
 
 # TCP resends a lost packet after 0.2, 0.4, 0.8 and 1.6 s. Even if a third of all packets is lost,
 # only one in a hundred is lost four times in a row.
@@ -30,14 +30,19 @@ HEARD_SECONDS: Final = MISSED_KEEPALIVES * SHORTEST_PERIOD_SECONDS
 # Over a lossy link, most keepalives arrive within this time.
 UNSTEADY_JITTER_SECONDS: Final = 1.5
 _SILENT: Final = frozenset(
-    {Sign.MESSAGES_MISSING, Sign.NOTHING_ARRIVES, Sign.KEEPALIVES_MISSING, Sign.GIVEN_UP}
+    {
+        LinkSign.MESSAGES_MISSING,
+        LinkSign.NOTHING_ARRIVES,
+        LinkSign.KEEPALIVES_MISSING,
+        LinkSign.GIVEN_UP,
+    }
 )
 
 
-class Sample(Struct, frozen=True):
+class LinkSample(Struct, frozen=True):
     """The latest evidence about a direction, and since when it has held."""
 
-    sign: Sign
+    sign: LinkSign
     since: float
 
     @property
@@ -45,15 +50,15 @@ class Sample(Struct, frozen=True):
         return self.sign in _SILENT
 
 
-class Samples(Struct, frozen=True):
-    """A direction without evidence has no sample. ``unheard``: as in ``Measured``.
+class LinkSamples(Struct, frozen=True):
+    """A direction without evidence has no sample. ``unheard``: as in ``LinkEvidence``.
 
     ``counted_since``: for each member whose number of peers is certain, since when it has been so.
     ``are_current``: each member with scrapes has had one since the latest fault began.
     """
 
     members: frozenset[str]
-    by_direction: Mapping[Direction, Sample]
+    by_direction: Mapping[Direction, LinkSample]
     unheard: Mapping[str, tuple[int, int]]
     counted_since: Mapping[str, float]
     are_current: bool
@@ -62,7 +67,7 @@ class Samples(Struct, frozen=True):
         least, most = self.unheard.get(member, (0, 0))
         return member in self.counted_since and least == most
 
-    def measured(self, also_silent: Collection[Direction] = ()) -> Measured:
+    def measured(self, also_silent: Collection[Direction] = ()) -> LinkEvidence:
         """``also_silent``: directions without a sample that other evidence shows to be silent."""
         silent = {direction for direction, one in self.by_direction.items() if one.is_silent}
         unheard = {}
@@ -70,7 +75,7 @@ class Samples(Struct, frozen=True):
             known = sum(receiver == member for _, receiver in also_silent)
             unheard[member] = max(least - known, 0), max(most - known, 0)
         working = frozenset(self.by_direction.keys() - silent)
-        return Measured(self.members, working, frozenset({*silent, *also_silent}), unheard)
+        return LinkEvidence(self.members, working, frozenset({*silent, *also_silent}), unheard)
 
 
 def flows(scrapes: Mapping[str, Scrapes]) -> dict[Direction, Flow]:
@@ -112,16 +117,16 @@ class Circumstances(Struct, frozen=True, kw_only=True):
 def sample(
     scrapes: Mapping[str, Scrapes],
     messages: Mapping[Direction, Flow],
-    period: Period,
+    period: KeepalivePeriod,
     known: Circumstances = Circumstances(),  # noqa: B008 - it is frozen
-) -> Samples:
+) -> LinkSamples:
     """``scrapes`` has all members that may be running. One without any may be sending or not."""
     missing = {d: since for d, one in messages.items() if (since := silent_since(one))}
     missing |= known.overdue
     resumed = (messages[d].heard_after for d in known.was_silent - missing.keys() if d in messages)
     changed_at = max([known.changed_at, *missing.values(), *resumed])
     found = {
-        direction: Sample(Sign.MESSAGES_ARRIVE, one.heard_after)
+        direction: LinkSample(LinkSign.MESSAGES_ARRIVE, one.heard_after)
         for direction, one in messages.items()
         if (one.heard_by == one.at and direction[::-1] not in missing)
         or (one.heard_after >= changed_at and one.heard_by > one.at - HEARD_SECONDS)
@@ -133,8 +138,10 @@ def sample(
         count = heard.get(receiver, Heard(0, peers, since))
         others = peers - sum(to == receiver for _, to in missing)
         if (sender, receiver) in known.was_silent or count.at_least < peers:
-            sign = Sign.NOTHING_ARRIVES if count.at_most <= others else Sign.MESSAGES_MISSING
-            found[sender, receiver] = Sample(sign, since)
+            sign = (
+                LinkSign.NOTHING_ARRIVES if count.at_most <= others else LinkSign.MESSAGES_MISSING
+            )
+            found[sender, receiver] = LinkSample(sign, since)
     # A member whose own count is open may be the one that the others miss.
     uncertain = {m for m in scrapes if m not in heard or heard[m].at_least < heard[m].at_most}
     unheard = {}
@@ -146,10 +153,10 @@ def sample(
     are_current = all(
         own[-1].at >= changed_at + MIN_STALL_SECONDS for own in scrapes.values() if own
     )
-    return Samples(frozenset(scrapes), found, unheard, counted_since, are_current)
+    return LinkSamples(frozenset(scrapes), found, unheard, counted_since, are_current)
 
 
-def given_up(scrapes: Mapping[str, Scrapes], samples: Samples) -> dict[Direction, Sample]:
+def given_up(scrapes: Mapping[str, Scrapes], samples: LinkSamples) -> dict[Direction, LinkSample]:
     """Return the directions without a sample whose ends have called each other inactive for long.
 
     That is weak evidence, because etcd may go on saying so after a repair.
@@ -162,14 +169,14 @@ def given_up(scrapes: Mapping[str, Scrapes], samples: Samples) -> dict[Direction
         and recent[0].at - recent[-1].at > HEARD_SECONDS
     }
     return {
-        direction: Sample(Sign.GIVEN_UP, at)
+        direction: LinkSample(LinkSign.GIVEN_UP, at)
         for direction, at in since.items()
         if direction[::-1] in since and direction not in samples.by_direction
     }
 
 
 def _heard(
-    scrapes: Mapping[str, Scrapes], period: Period, since: float, *, is_unsteady: bool
+    scrapes: Mapping[str, Scrapes], period: KeepalivePeriod, since: float, *, is_unsteady: bool
 ) -> dict[str, Heard]:
     """A process that answers a scrape late may send its keepalives as late."""
     recent = {m: [one for one in own if one.at >= since] for m, own in scrapes.items()}
@@ -180,7 +187,7 @@ def _heard(
 
 
 def _apply_count(
-    found: dict[Direction, Sample], member: str, peers: set[str], heard: Heard
+    found: dict[Direction, LinkSample], member: str, peers: set[str], heard: Heard
 ) -> tuple[int, int, set[str]] | None:
     """Add the samples that follow from the number of peers that the member hears.
 
@@ -195,6 +202,6 @@ def _apply_count(
     most = len(senders) - max(heard.at_least - len(working if is_final else known), 0)
     if most > 0 and least < len(senders):
         return max(least, 0), most, senders
-    sign = Sign.KEEPALIVES_ARRIVE if most <= 0 else Sign.KEEPALIVES_MISSING
-    found.update({(peer, member): Sample(sign, heard.since) for peer in senders})
+    sign = LinkSign.KEEPALIVES_ARRIVE if most <= 0 else LinkSign.KEEPALIVES_MISSING
+    found.update({(peer, member): LinkSample(sign, heard.since) for peer in senders})
     return None

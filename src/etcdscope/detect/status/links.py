@@ -9,7 +9,7 @@ from etcdscope.detect.facts.arrivals import (
     IN_FLIGHT_SECONDS,
     USUAL_PERIOD,
     Flow,
-    Period,
+    KeepalivePeriod,
     Scrapes,
     keepalive_period,
     may_miss_keepalives,
@@ -24,8 +24,8 @@ from etcdscope.detect.status.certainty import certain_cuts
 from etcdscope.detect.status.delays import delays, is_unsteady, lossy_links
 from etcdscope.detect.status.directions import (
     Circumstances,
-    Sample,
-    Samples,
+    LinkSample,
+    LinkSamples,
     flows,
     given_up,
     sample,
@@ -36,9 +36,9 @@ from etcdscope.model.links import (
     Blame,
     Direction,
     DirectionStatus,
+    LinkSign,
     LinkState,
-    Network,
-    Sign,
+    LinkStatuses,
     both_ways,
     link_of,
 )
@@ -55,10 +55,10 @@ _GONE: Final = frozenset(
 
 
 @cached_per_window
-def network(window: Window) -> Network:
+def network(window: Window) -> LinkStatuses:
     """Return the status of the links. It changes only with a scrape, or with a member's status."""
     if window.through_prometheus or len(window.members) < 2:
-        return Network()
+        return LinkStatuses()
     inputs = tuple(
         (member, scraped_at(window, member), one.indication)
         for member, one in statuses(window).items()
@@ -66,7 +66,7 @@ def network(window: Window) -> Network:
     return window.network if inputs == window.network.inputs else _advanced(window, inputs)
 
 
-def _advanced(window: Window, inputs: tuple[object, ...]) -> Network:
+def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
     before = window.network
     running = {m: one for m, one in statuses(window).items() if not _is_gone(one)}
     scrapes = {
@@ -94,7 +94,7 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> Network:
         for d in permutations((m for m, one in running.items() if one.responds), 2)
     }
     cuts = certain_cuts(window, found, directions)
-    return Network(
+    return LinkStatuses(
         inputs,
         directions,
         cuts,
@@ -119,7 +119,7 @@ def _changed_at(window: Window) -> float:
     return max(times, default=-inf)
 
 
-def _has_usual_period(scrapes: Mapping[str, Scrapes], period: Period) -> bool:
+def _has_usual_period(scrapes: Mapping[str, Scrapes], period: KeepalivePeriod) -> bool:
     spans = (own[-1].at - own[0].at if own else 0.0 for own in scrapes.values())
     return period == USUAL_PERIOD and min(spans, default=0.0) > _PERIOD_SECONDS
 
@@ -155,7 +155,7 @@ def _overdue(
                 yield (voter.id, peer), since
 
 
-def _still_silent(before: Network, samples: Samples) -> dict[Direction, Sample]:
+def _still_silent(before: LinkStatuses, samples: LinkSamples) -> dict[Direction, LinkSample]:
     """Return the silent directions without a sample, as after another fault has begun or ended.
 
     Once the receiver has counted its peers anew, only those of a blamed link stay silent.
@@ -167,7 +167,7 @@ def _still_silent(before: Network, samples: Samples) -> dict[Direction, Sample]:
         return is_blamed or not samples.is_counted(direction[1])
 
     return {
-        direction: Sample(one.sign, one.since)
+        direction: LinkSample(one.sign, one.since)
         for direction, one in before.directions.items()
         if one.is_silent
         and direction not in samples.by_direction
@@ -176,19 +176,23 @@ def _still_silent(before: Network, samples: Samples) -> dict[Direction, Sample]:
     }
 
 
-def _blamed(found: Blame, samples: Samples, now: float) -> dict[Direction, Sample]:
+def _blamed(found: Blame, samples: LinkSamples, now: float) -> dict[Direction, LinkSample]:
     """Return the directions that must be the silent ones, given all the counts of keepalives."""
     others = samples.members - found.cut_off
     links = found.links | {link_of(member, other) for member in found.cut_off for other in others}
     return {
-        direction: Sample(Sign.KEEPALIVES_MISSING, samples.counted_since.get(direction[1], now))
+        direction: LinkSample(
+            LinkSign.KEEPALIVES_MISSING, samples.counted_since.get(direction[1], now)
+        )
         for link in links
         for direction in both_ways(link)
     }
 
 
 def _short_of_peers(
-    scrapes: Mapping[str, Scrapes], period: Period, directions: Mapping[Direction, DirectionStatus]
+    scrapes: Mapping[str, Scrapes],
+    period: KeepalivePeriod,
+    directions: Mapping[Direction, DirectionStatus],
 ) -> Iterator[str]:
     for member, own in scrapes.items():
         states = [one.state for (_, receiver), one in directions.items() if receiver == member]

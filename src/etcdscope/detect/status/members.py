@@ -12,7 +12,7 @@ from etcdscope.detect.status.machine import INDICATED, next_condition
 from etcdscope.detect.status.service import ServiceSince, latest_reads, served_by
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.records import replace
-from etcdscope.model.status import Absence, Condition, Indication, MemberStatus, Service, Sighting
+from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting, TimeAway
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # The time in these conditions is planned work, and does not count as the duration of a fault.
@@ -65,11 +65,11 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
     )
 
 
-def _absence(window: Window, member: str, before: MemberStatus, seen: Sighting) -> Absence:
+def _absence(window: Window, member: str, before: MemberStatus, seen: Sighting) -> TimeAway:
     if responds(window, member) or seen.indication is Indication.NOT_ASKED:
         return before.away
     goes_on = before.away.until == before.at > -inf
-    return Absence(before.away.since if goes_on else silent_since(window, member), window.now)
+    return TimeAway(before.away.since if goes_on else silent_since(window, member), window.now)
 
 
 def _quorum_lost_at(window: Window, present: Mapping[str, MemberStatus]) -> float:

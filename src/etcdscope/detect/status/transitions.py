@@ -3,9 +3,16 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from etcdscope.detect.status.directions import Sample
+from etcdscope.detect.status.directions import LinkSample
 from etcdscope.detect.status.members import status
-from etcdscope.model.links import Direction, DirectionStatus, LinkState, Network, Sign, link_of
+from etcdscope.model.links import (
+    Direction,
+    DirectionStatus,
+    LinkSign,
+    LinkState,
+    LinkStatuses,
+    link_of,
+)
 from etcdscope.model.timeseries.window import Window
 
 # After a repair, one end may reconnect at once and the other only at TCP's next retry. That took
@@ -23,15 +30,19 @@ PAUSE_SECONDS: Final = 2.5
 
 
 def next_status(
-    window: Window, direction: Direction, evidence: Mapping[Direction, Sample], *, is_lossy: bool
+    window: Window,
+    direction: Direction,
+    evidence: Mapping[Direction, LinkSample],
+    *,
+    is_lossy: bool,
 ) -> DirectionStatus:
     """TCP's pauses on a lossy link, or after a fault, are no cut."""
     before, now = window.network.direction(*direction), window.now
-    seen = evidence.get(direction, Sample(Sign.NONE, now))
+    seen = evidence.get(direction, LinkSample(LinkSign.NONE, now))
     retry_by = max([before.retry_by, *_retries(window, direction, evidence)])
     awaits_retry = now < retry_by and (before.awaits_retry or retry_by > before.retry_by)
     if not seen.is_silent:
-        plain = LinkState.UNKNOWN if seen.sign is Sign.NONE else LinkState.WORKING
+        plain = LinkState.UNKNOWN if seen.sign is LinkSign.NONE else LinkState.WORKING
         state = LinkState.LOSSY if is_lossy else plain
     elif (is_lossy or before.state is LinkState.LOSSY) and now - seen.since < MAX_STALL_SECONDS:
         state = LinkState.LOSSY
@@ -42,7 +53,7 @@ def next_status(
     is_settled = state is LinkState.WORKING and now - since >= SETTLED_SECONDS
     return DirectionStatus(
         state,
-        Sign.ARRIVES_LATE if state is LinkState.LOSSY else seen.sign,
+        LinkSign.ARRIVES_LATE if state is LinkState.LOSSY else seen.sign,
         since,
         retry_by=retry_by,
         awaits_retry=awaits_retry and not is_settled,
@@ -50,7 +61,7 @@ def next_status(
 
 
 def _retries(
-    window: Window, direction: Direction, evidence: Mapping[Direction, Sample]
+    window: Window, direction: Direction, evidence: Mapping[Direction, LinkSample]
 ) -> Iterator[float]:
     """Yield by when TCP has retried on a direction, for each of its faults that has ended.
 
@@ -69,7 +80,7 @@ def _backoff(seconds_silent: float) -> float:
     return min(max(seconds_silent, RECONNECT_SECONDS), MAX_TCP_BACKOFF_SECONDS)
 
 
-def _cut_together(before: Network, direction: Direction) -> Iterator[Direction]:
+def _cut_together(before: LinkStatuses, direction: Direction) -> Iterator[Direction]:
     """Yield the directions that the fault which was blamed for this one has cut, itself too."""
     link, cut_off = link_of(*direction), before.blame.cut_off
     cut_off = frozenset() if cut_off.isdisjoint(direction) else cut_off

@@ -19,7 +19,7 @@ from msgspec import Struct, field
 from etcdscope.model.cluster import Member, quorum
 from etcdscope.model.finding import Evidence
 from etcdscope.model.knowledge.grace import Grace
-from etcdscope.model.links import Network
+from etcdscope.model.links import LinkStatuses
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import TargetHealth, Value
 from etcdscope.model.roster import RosterEntry, updated_roster
@@ -117,7 +117,7 @@ class Window(Struct, frozen=True):
     unknown_since: float | None = None
     grace: Grace = field(default_factory=Grace)
     statuses: Mapping[str, MemberStatus] = field(default_factory=dict)
-    network: Network = field(default_factory=Network)
+    network: LinkStatuses = field(default_factory=LinkStatuses)
     runs_in: str = ""
     has_backup_files: bool = False
 
