@@ -162,6 +162,13 @@ def test_link_is_lossy_if_the_follower_loses_the_same_leader_again_and_again(
     assert found(link_lossy, seen) == ([("m1>m3", "warning")] if lossy else [])
 
 
+def test_a_leader_that_is_elected_again_and_again_is_lost_without_loss():
+    turns = {RAFT_LEAD: ["m1", "m1", "", "m1", "m1", "", "m1", "m1"]}
+    seen = window({"m1": leads() | turns, "m2": follows(), "m3": turns | QUICK_DISK})
+
+    assert found(link_lossy, seen) == []
+
+
 def test_replication_lag_is_measured_in_seconds_and_entries() -> None:
     behind = replication_lag(trailing(BURSTS), "m1", "m3")
 

@@ -550,6 +550,8 @@ def _count_leader_losses(window: Window, member: str, leader_id: str) -> int:
         return 0
     if window.held_seconds(member, RAFT_LEAD, "") > LINK_SILENCE_SECONDS:
         return 0
+    if "" in window.values(leader_id, RAFT_LEAD, over=15.0):
+        return 0  # the leader itself was elected again
     if any(p.value == "gone" for p in window.points(member, LIVENESS, over=30.0)):
         return 0
     return len(regained_at)
