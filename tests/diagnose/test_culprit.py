@@ -125,6 +125,22 @@ def test_a_busy_process_that_does_no_harm_is_not_reported(member, stalls):
     assert "indexer" not in repr(findings(wal_fsync_slow, seen))
 
 
+@pytest.mark.parametrize(("from_memory", "blamed"), [(0.002, False), (0.03, True)])
+def test_a_member_that_answers_quickly_from_memory_does_not_wait_for_a_core(from_memory, blamed):
+    answers = dict.fromkeys((s.STATUS_SECONDS, s.RAFT_STATUS_SECONDS), [from_memory] * 6)
+
+    found = findings(cpu_starved, SLOW | answers | cores(Consumer(INDEXER, 1.9)))
+
+    assert bool(found) is blamed
+
+
+@pytest.mark.parametrize(("leaders", "blamed"), [(["", "m1"], False), (["m1", "m1"], True)])
+def test_reads_that_waited_for_a_leader_are_no_lack_of_cpu(leaders, blamed):
+    waited = {s.LINEARIZABLE_SECONDS: [1.5] * 3, s.RAFT_LEAD: leaders}
+
+    assert bool(findings(cpu_starved, waited | cores(Consumer(INDEXER, 1.9)))) is blamed
+
+
 def test_an_idle_disk_is_not_almost_certain_to_be_slow():
     (finding,) = findings(wal_fsync_slow, SLOW | disk(0.01, 0.0001))
 

@@ -16,6 +16,7 @@ from etcdscope.model.signal import (
     CONNECT_SECONDS,
     LINEARIZABLE_SECONDS,
     METRICS_SECONDS,
+    RAFT_LEAD,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
     WAL_FSYNC,
@@ -194,9 +195,13 @@ def fsync_waits_for_cpu(window: Window, member: str) -> float | None:
 def starved_on_host(window: Window, member: str) -> tuple[ResourceUse, float] | None:
     """Return the host's record and a slow duration, if the member is slow and hardly gets a core.
 
-    This needs no comparison with other members, and no agent that is on time.
+    This needs no comparison with other members, and no agent that is on time. A member that is
+    proven to answer quickly from memory waits for something else, however busy its host is.
     """
     if not recent_uses(window, member, CPU):
+        return None
+    at_worst = response_times(window, member, at_worst=True)
+    if at_worst and at_worst.slow_ratio < SLOW_RESPONSE_RATIO / 2:
         return None
     over = max(2 * RESPONSE_LOOKBACK_SECONDS, STALE_AFTER_SCRAPES * window.interval)
     from_memory = median(debug_vars_times(window, member) or [0.0])
@@ -209,6 +214,8 @@ def starved_on_host(window: Window, member: str) -> tuple[ResourceUse, float] | 
     use = lacking_cores(window, member, responds_slowly=responds_slowly)
     fsync = Measurements(window, member).mean(WAL_FSYNC, over=over)
     reads = window.numbers(member, LINEARIZABLE_SECONDS, over=RESPONSE_LOOKBACK_SECONDS)
+    if "" in window.values(member, RAFT_LEAD, over=over):
+        reads = ()  # they have waited for a leader
     network = latency(window, member).upper_seconds
     seconds = max(from_memory, fsync.value if fsync else 0.0, median(reads or [0.0]) - network)
     return (use, seconds) if use and seconds > SLOW_READ_SECONDS else None
