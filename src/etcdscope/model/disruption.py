@@ -5,6 +5,7 @@
 
 from collections.abc import Iterable
 from enum import StrEnum
+from itertools import pairwise
 from math import inf
 from typing import Final
 
@@ -172,6 +173,13 @@ class ServiceRecord(Struct, frozen=True, omit_defaults=True):
     @property
     def ongoing(self) -> list[Disruption]:
         return [one for one in self.disruptions if one.ongoing]
+
+    @property
+    def absences(self) -> list[Interval]:
+        """Return the times after the start of the record in which the agent did not run."""
+        noted = (d for d in self.disruptions if d.witness is Witness.AGENT and d.is_notable)
+        between = ((before[1], after[0]) for before, after in pairwise(self.spans))
+        return united((*((one.began, one.until) for one in noted), *between))
 
     def during(self, begin: float, end: float = inf) -> tuple[Disruption, ...]:
         """Return the disruptions that overlap a period, each with its own start and end."""

@@ -5,6 +5,7 @@ from math import inf
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import Role
+from etcdscope.model.disruption import Interval
 from etcdscope.model.incident import Event, Incident, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_STATE
@@ -31,6 +32,8 @@ async def lanes(
     incidents: Iterable[Incident],
     verdicts: Iterable[Event],
     span: tuple[float, float],
+    *,
+    absences: Sequence[Interval] = (),
 ) -> LanesObject:
     """Return the roles of every member, and the marks. ``verdicts``: oldest first."""
     names, mark = names_of(state), marks_of(state)
@@ -45,7 +48,7 @@ async def lanes(
             lane = LaneObject(member=member, name=names[member], mark=mark[member], runs=objects)
             found.append(lane)
     marked = [_mark(one) for one in incidents if one.cause not in ELECTIONS]
-    marked += elections(verdicts, names)
+    marked += elections(verdicts, names, absences)
     return LanesObject(lanes=_one_leader(found), marks=tuple(sorted(marked, key=lambda m: m.at)))
 
 
@@ -68,13 +71,17 @@ def _leads(run: RunObject) -> bool:
     return run.role == Role.LEADER
 
 
-def elections(verdicts: Iterable[Event], names: Mapping[str, str]) -> list[MarkObject]:
+def elections(
+    verdicts: Iterable[Event], names: Mapping[str, str], absences: Sequence[Interval] = ()
+) -> list[MarkObject]:
     """Return a mark for each new leader and each new term. No term gets two leaders.
 
     Members are polled at different times, so a verdict may pair a leader with the wrong term.
+    ``absences``: when the agent did not run. It learns of an election in them only afterwards.
     """
     found: list[MarkObject] = []
     leader, term, reelected_at = "", None, -inf
+    seen_at = -inf
     for event in verdicts:
         now = event.verdict
         if now is None or not now.leader or _has_stepped_down(now):
@@ -89,13 +96,15 @@ def elections(verdicts: Iterable[Event], names: Mapping[str, str]) -> list[MarkO
         if leader and (is_new or is_later):
             name = event.names.get(now.leader) or names.get(now.leader, now.leader)
             say = f"{name} was elected leader" + (f" in term {known_term}" if known_term else "")
+            if any(seen_at < end <= event.at < end + SAME_ELECTION_SECONDS for _, end in absences):
+                say += " before this time, while the agent was not running"
             found.append(
                 MarkObject(
                     at=event.at, end=event.at, kind="election", id=None, say=say, severity="info"
                 )
             )
             reelected_at = -inf if is_new else event.at
-        leader, term = now.leader, known_term
+        leader, term, seen_at = now.leader, known_term, event.at
     return found
 
 

@@ -2,7 +2,7 @@
 
 The flight recorder keeps all readings for some days: the rebuilt state equals the original one. For
 older times there is one sample every five seconds: numbers and roles, but no blind spots and no
-quantiles. Incidents are shown as they were reported at that time.
+quantiles. Incidents are shown as they were reported at that time, with the impact up to it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -14,12 +14,16 @@ from typing import Final, NamedTuple
 
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.detect.status.members import statuses
+from etcdscope.diagnose.impact import can_harm_clients, with_impact
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.member_state import statuses_of
+from etcdscope.diagnose.risks import redundancy
 from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.cluster import Member, Role
+from etcdscope.model.disruption import ServiceRecord
+from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, Incident, MemberState, Verdict
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
@@ -55,6 +59,24 @@ async def incidents_at(history: IncidentHistory, at: float) -> tuple[Incident, .
         versions = [e.incident for e in await history.events_of(one) if e.at <= at and e.incident]
         found.append(replace(versions[-1] if versions else one, closed_at=None, note=""))
     return tuple(found)
+
+
+def with_impact_until(state: State, record: ServiceRecord, at: float) -> State:
+    """Measure the incidents up to that time, since a report has the figures of its own moment."""
+    if not state.incidents or at < record.began:
+        return state
+    so_far = tuple(
+        replace(one, until=min(one.until, at), ongoing=one.ongoing or one.until > at)
+        for one in record.disruptions
+        if one.began <= at
+    )
+    then, left = replace(record, disruptions=so_far), redundancy(state.window)
+    critical = any(one.severity is Severity.CRITICAL for one in state.incidents)
+    measured = [
+        with_impact(one, then, left, beside_critical=critical) if can_harm_clients(one) else one
+        for one in state.incidents
+    ]
+    return _as_then(state, state.window, measured)
 
 
 class Recorded(NamedTuple):

@@ -12,6 +12,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct, field
 
+from etcdscope.diagnose.impact import record_needed_since
 from etcdscope.diagnose.period.answer import around, period_answer
 from etcdscope.diagnose.period.facts import RECORD_MARGIN_SECONDS, Stored
 from etcdscope.inputs.errors import SettingsError
@@ -212,8 +213,10 @@ class HistoryHandlers:
         incidents = await history.incidents(*span)
         verdicts = await history.verdicts(*span)
         async with self._exclusive():
+            absences = (await history.record(chart_data.TimeSpan(*span, 1.0))).absences
+            state, stored_as = watched.state(), watched.stored_as()
             return await roles.lanes(
-                watched.state(), watched.archive, watched.stored_as(), incidents, verdicts, span
+                state, watched.archive, stored_as, incidents, verdicts, span, absences=absences
             )
 
     # --- incidents -------------------------------------------------------------------------------
@@ -343,16 +346,23 @@ class HistoryHandlers:
         if archive is None:
             raise Refusal(404, "There is no history. Start the agent with --data-dir.")
         start, stored_as = watched.state(), watched.stored_as()
-        incidents = await time_travel.incidents_at(self.histories[watched.key], when)
+        history = self.histories[watched.key]
+        incidents = await time_travel.incidents_at(history, when)
+        since = min(when, record_needed_since(incidents))
+        record = await history.record(chart_data.TimeSpan(since, when, 1.0))
+        if any(began < when < until for began, until in record.absences):
+            raise Refusal(404, f"{_NO_DATA} The agent was not running.")
         interval = start.window.interval
         if recorded := await time_travel.recorded_before(archive, stored_as, when, interval):
             state = await asyncio.to_thread(time_travel.rebuilt, start, recorded, incidents)
+            state = time_travel.with_impact_until(state, record, when)
             state = await time_travel.with_reported_backup(state, archive, stored_as)
             return msgspec.json.encode(presenter.whole(state, as_of=when, rebuilt_from="sweeps"))
         samples = await time_travel.sampled(archive, stored_as, when, start.window)
         if not samples:
             raise Refusal(404, f"{_NO_DATA} The agent was not running, or the history has expired.")
         state = time_travel.from_samples(start, samples, incidents, when)
+        state = time_travel.with_impact_until(state, record, when)
         state = await time_travel.with_reported_backup(state, archive, stored_as)
         return msgspec.json.encode(presenter.whole(state, as_of=when, rebuilt_from="samples"))
 
