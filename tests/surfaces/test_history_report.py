@@ -157,7 +157,7 @@ def test_risks_are_those_that_were_open_at_the_end_of_the_period(report):
 
 def test_a_timeline_has_the_changes_and_the_gaps(report):
     assert "| 50 s | Now critical. " in report("quota-near/200")
-    assert "| 50 s | The cluster was not observed for 4 min." in report("cluster-unreachable")
+    assert "| 50 s | The cluster was not observed for 4 min 10 s." in report("cluster-unreachable")
 
 
 @pytest.mark.parametrize("words", [PERIOD, ("quota-exhausted",)])

@@ -9,7 +9,7 @@ import numpy as np
 
 from etcdscope.model.disruption import Interval
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS
-from etcdscope.model.text.formatting import elapsed, member_name, moment, size, value
+from etcdscope.model.text.formatting import elapsed, length, member_name, moment, size, value
 from etcdscope.store.chunks import Floats
 from etcdscope.store.sampler import SLOT
 from etcdscope.surfaces.html_file import Html, tag
@@ -36,7 +36,7 @@ def availability_bar(availability: Availability, zone: tzinfo) -> Html:
             "i",
             class_=one.state.name.lower(),
             style=_extent((one.begin, one.end), span),
-            title=f"{timestamp(one.begin, zone)} {one.state.label}, {elapsed(one.end - one.begin)}",
+            title=f"{timestamp(one.begin, zone)} {one.state.label}, {length(one.end - one.begin)}",
         )
         for one in availability.periods
     )

@@ -150,6 +150,9 @@ def _headline(month: CalendarMonth, history: ServiceHistory) -> str:
     if figures.availability is None:
         return f"The cluster was not observed in {month.name}."
     observed = "the observed time in " if figures.not_observed_seconds >= 1 else ""
+    observed_seconds = history.services[service].observed_seconds
+    if observed_seconds < figures.not_observed_seconds:
+        observed = f"the {length(observed_seconds)} observed in "
     so_far = " so far" if history.span[1] < month.span[1] else ""
     return f"{service} could save changes for {figures.percent} of {observed}{month.name}{so_far}."
 

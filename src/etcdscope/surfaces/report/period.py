@@ -91,7 +91,7 @@ def _availability(availability: Availability, subject: str, zone: tzinfo) -> Ite
         f"{subject} for {percent(availability.ratio, availability.observed_seconds)} of the"
         f" {elapsed(availability.observed_seconds)} observed."
         f" Unavailable: {_exactly(availability.seconds(ServiceState.UNAVAILABLE))}."
-        f" Not observed: {elapsed(availability.seconds(ServiceState.NOT_OBSERVED))}."
+        f" Not observed: {_exactly(availability.seconds(ServiceState.NOT_OBSERVED))}."
         + (f" Slow: {length(slow)}." if slow else "")
     )
     yield availability

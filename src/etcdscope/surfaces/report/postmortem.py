@@ -17,6 +17,7 @@ from etcdscope.model.text.formatting import (
     duration,
     elapsed,
     format_evidence,
+    length,
     subject_label,
 )
 from etcdscope.store.archive import Archive
@@ -95,7 +96,7 @@ async def read_postmortem(
     course = await read_course(worst, events, record, verdicts, now, draw)
     timeline = [(one.at, one.say) for one in course.moments if not one.restates]
     timeline += [
-        (gap.begin, f"The cluster was not observed for {elapsed(gap.end - gap.begin)}.")
+        (gap.begin, f"The cluster was not observed for {length(gap.end - gap.begin)}.")
         for gap in history.availability.periods
         if gap.state is ServiceState.NOT_OBSERVED and incident.since <= gap.begin < end
     ]

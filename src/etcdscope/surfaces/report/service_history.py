@@ -4,8 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from math import inf
+from typing import Final
 
-from etcdscope.diagnose.disruption_cause import DisruptionCause
+from etcdscope.diagnose.disruption_cause import DisruptionCause, disruption_cause
 from etcdscope.model.cluster_setup import ClusterSetup
 from etcdscope.model.disruption import (
     KUBERNETES_API,
@@ -26,6 +27,11 @@ from etcdscope.surfaces.report.availability import (
     in_a_row,
 )
 from etcdscope.surfaces.report.older_availability import older_availability
+
+# The incidents are read for so many outages without a stored cause, the longest first.
+_MOST_LOOKUPS: Final = 20
+# An incident can open this long after the end of a short outage that it explains.
+_OPENS_WITHIN_SECONDS: Final = 60.0
 
 
 @dataclass(frozen=True)
@@ -66,6 +72,7 @@ async def read_service(
     begin, end = span
     record = ServiceRecord.joined([await archive.record_of_all(key, *span) for key in keys])
     causes = [one for key in keys for one in await archive.causes(key, *span)]
+    causes += await _causes_in_incidents(archive, keys, record, causes)
     setups = sorted([one for key in keys for one in await archive.setups(key)], key=_time)
     recorded_from = min(max(record.began, begin), end)
     etcd = availability_in(record, CLUSTER, (recorded_from, end))
@@ -82,6 +89,25 @@ async def read_service(
     return ServiceHistory(
         span, etcd, kubernetes, recorded_from, disruptions, tuple(causes), tuple(setups)
     )
+
+
+async def _causes_in_incidents(
+    archive: Archive, keys: Sequence[str], record: ServiceRecord, known: Sequence[DisruptionCause]
+) -> list[DisruptionCause]:
+    """Return what the stored incidents say about the outages that the table of causes lacks."""
+    unexplained = [
+        outage
+        for outage in record.disruptions
+        if outage.is_outage
+        if not any(one.began <= outage.until and one.until >= outage.began for one in known)
+    ]
+    found: dict[str, DisruptionCause] = {}
+    for outage in sorted(unexplained, key=lambda one: -one.seconds)[:_MOST_LOOKUPS]:
+        span = outage.began, outage.until + _OPENS_WITHIN_SECONDS
+        for incident in [one for key in keys for one in await archive.incidents(key, *span)]:
+            if not incident.merged_into and (cause := disruption_cause(incident)):
+                found[incident.id] = cause
+    return [*found.values()]
 
 
 def _time(setup: ClusterSetup) -> float:
