@@ -3,7 +3,7 @@ import { html, memo, names, useRef } from "../lib/dom.js";
 import { clock, unix, when, zone } from "../lib/format.js";
 import { useKeys } from "../lib/keys.js";
 import { worstLast } from "../lib/layers.js";
-import { showPeriod, typedPeriod } from "../lib/period.js";
+import { isReversed, showPeriod, typedPeriod } from "../lib/period.js";
 import { backToNow, jumpTo, lookAt, pan, setSpan, SPANS } from "../lib/span.js";
 import { EXAMPLES, typedTime } from "../lib/typed_time.js";
 import { now } from "../lib/clock.js";
@@ -56,7 +56,10 @@ const GoTo = memo(() => {
     const field = event.target.elements.time;
     const at = typedTime(field.value, now());
     const period = typedPeriod(field.value, now());
-    field.setCustomValidity(at || period ? "" : `Write a past time, such as ${EXAMPLES}, or a period, such as 14:05 to 14:20.`);
+    const advice = isReversed(field.value, now())
+      ? "The period must end after it begins. Write the earlier time first, or give both dates."
+      : `Write a past time, such as ${EXAMPLES}, or a period, such as 14:05 to 14:20.`;
+    field.setCustomValidity(at || period ? "" : advice);
     if (!field.reportValidity()) return;
     field.value = "";
     if (at) jumpTo(at);

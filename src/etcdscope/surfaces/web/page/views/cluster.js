@@ -3,6 +3,7 @@ import { html, memo, useMemo, useRef, useState } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { now, useNow } from "../lib/clock.js";
 import { useCluster } from "../lib/cluster.js";
+import { elected } from "../lib/elections.js";
 import { plural, subject, unix, when } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
 import { usePeriod } from "../lib/period.js";
@@ -68,7 +69,7 @@ export function View({ params, query }) {
     ${worst && !at && html`<${Fault} cluster=${key} incident=${worst} />`}
     <${Traffic} cluster=${cluster} time=${time} />
     <${Incidents} incidents=${incidents} above=${worst} cluster=${key} at=${at} blind=${cluster.blind_spots} />
-    ${at && lanes && html`<${Near} cluster=${key} marks=${lanes.marks} at=${at} />`}
+    ${at && html`<${Near} cluster=${key} at=${at} inPeriod=${Boolean(period)} />`}
     <section class="raft" aria-label="Raft now">
       <div class="raft-ring"><${Ring} cluster=${cluster} time=${time} /></div>
       <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${VitalSigns} signs=${cluster.vital_signs} level=${cluster.level} /><${DataAgreed} agreed=${cluster.data_agreed} /></div>
@@ -141,16 +142,6 @@ function fresh(data, seen, cluster, incidents, live) {
   return { lanes: cluster?.stale ? data.lanes : oneLeader(data.lanes.map((lane) => upToNow(lane, cluster)), cluster), marks: withElections(marks, [...seen, ...elected(data.lanes)]) };
 }
 
-/** Elections without an incident: where a member's role becomes leader. */
-function elected(lanes) {
-  const first = Math.min(...lanes.flatMap((lane) => lane.runs.slice(0, 1).map((run) => unix(run.begin))));
-  return lanes.flatMap((lane) =>
-    lane.runs
-      .filter((run) => run.role === "leader" && unix(run.begin) > first + 1)
-      .map((run) => ({ id: `${lane.member} ${run.begin}`, at: unix(run.begin), end: null, kind: "election", severity: "info", say: `${lane.name ?? lane.member} was elected leader` })),
-  );
-}
-
 function withElections(marks, elections) {
   const all = [...marks];
   for (const mark of elections) {
@@ -195,12 +186,18 @@ function oneLeader(lanes, cluster) {
   });
 }
 
-/** What began or ended within minutes of a past time. */
-function Near({ cluster, marks, at }) {
+/** What began or ended within minutes of a past time, whichever range the charts show. */
+function Near({ cluster, at, inPeriod }) {
+  const minute = Math.floor(at / 60) * 60;
+  // An election shows only against the leader before it, so the range begins earlier.
+  const range = { from: minute - 2 * NEAR_SECONDS, to: minute + 60 + NEAR_SECONDS };
+  const { data, error, loading } = useLoad(path(["clusters", cluster, "lanes"], range), useEvery(LANES_SECONDS, now() < range.to));
+  const marks = data ? withElections(data.marks, elected(data.lanes)) : NONE;
   const edges = marks.flatMap((mark) => [[unix(mark.at), mark, ""], ...(mark.end && mark.severity !== "info" ? [[unix(mark.end), mark, "Ended: "]] : [])]);
   const near = edges.filter(([time]) => Math.abs(time - at) <= NEAR_SECONDS).sort(([a], [b]) => Math.abs(a - at) - Math.abs(b - at));
-  return html`<section aria-labelledby="h-near"><h2 id="h-near">Within five minutes of this time</h2>
-    ${!near.length && html`<p class="faint">No election, incident or planned work began or ended.</p>`}
+  return html`<section aria-labelledby="h-near"><h2 id="h-near">Within five minutes of ${inPeriod ? when(at) : "this time"}</h2>
+    ${error && html`<${Failed} error=${error} />`}
+    ${!near.length && !loading && !error && html`<p class="faint">No election, incident or planned work began or ended.</p>`}
     <ul class="similar">${near.slice(0, 12).sort(([a], [b]) => a - b).map(([time, mark, word]) => html`<li key=${`${mark.id} ${time} ${word}`}>
       <span class="tnum faint">${when(time)}</span> ${mark.kind === "election" ? mark.say : html`<a href=${link(["c", cluster, "incident", mark.id])}>${word}${prose(mark.say)}</a>`}
     </li>`)}</ul>
