@@ -22,6 +22,7 @@ from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import LogEvent
+from etcdscope.monitoring.own_lag import with_ranges
 from etcdscope.store.archive import Archive
 from etcdscope.store.history import History
 from etcdscope.surfaces.view import chart_data, roles, story, time_travel
@@ -29,6 +30,7 @@ from etcdscope.surfaces.view.charts import BY_ID
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
+from etcdscope.surfaces.view.traffic import traffic
 
 CLUSTER = "cdf8"
 SECONDS = 130
@@ -141,6 +143,14 @@ async def test_incidents_are_as_reported_at_that_time(
         [summary] if summary else []
     )
     assert all(one.open for one in found)
+
+
+def test_reads_that_a_late_agent_could_not_time_have_no_latency() -> None:
+    state, now = lived()[-1][0], BEGAN + SECONDS + 1
+    late = [with_ranges(reading, lag=0.9) for reading in readings(now, SECONDS + 1)]
+
+    assert traffic(state).read_seconds > 0
+    assert traffic(step(state, late, now)[0]).read_seconds is None
 
 
 async def test_no_past_state_without_data(kept: Kept) -> None:

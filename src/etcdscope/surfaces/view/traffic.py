@@ -46,7 +46,8 @@ def traffic(state: State) -> TrafficObject:
         requests_per_s=_of_known(sum, (one.requests for one in calls)),
         errors_per_s=_of_known(sum, (one.errors for one in calls)),
         writes_per_s=committed and _writes(committed, calls, are_all=counted == members),
-        read_seconds=_of_known(max, reads),
+        # A late agent subtracts its own lag. If that leaves 0, the duration is unknown.
+        read_seconds=_of_known(max, reads) or None,
         write_p99=_of_known(max, (found.value for found in writes if found)),
         wal_fsync_p99=_of_known(max, (m.fsync_p99 for m in states if m.id in members)),
         watchers=_count(window, members, signals.WATCHERS),
