@@ -40,11 +40,7 @@ def certain_cuts(window: Window, found: Blame, directions: Directions) -> Blame:
     cut_off = frozenset(m for m in found.cut_off if any(m in link for link in cut))
     kept = {link for link in before.links & cut if cut_off.isdisjoint(link)}
     links = kept | {link for link in found.links & cut if _is_certain(window, link, directions)}
-    candidates = {
-        link
-        for link in found.candidates & judged
-        if not any(directions[d].state is LinkState.WORKING for d in both_ways(link))
-    }
+    candidates = {one for one in found.candidates & judged if not _works_one_way(one, directions)}
     is_tie = candidates.isdisjoint(links)
     return Blame(cut_off, frozenset(links), frozenset(candidates if is_tie else ()))
 
@@ -52,16 +48,22 @@ def certain_cuts(window: Window, found: Blame, directions: Directions) -> Blame:
 def _is_certain(window: Window, link: Link, directions: Directions) -> bool:
     silent = [one for d in both_ways(link) if (one := directions[d]).is_silent]
     signs, seconds = {one.sign for one in silent}, window.now - min(one.since for one in silent)
-    lacks_messages = not signs.isdisjoint((LinkSign.MESSAGES_MISSING, LinkSign.NOTHING_ARRIVES))
-    if not (lacks_messages or silent[1:]):
-        return False  # a peer that sends its messages as POST requests sends no keepalives
+    is_confirmed = LinkSign.NOTHING_ARRIVES in signs
+    if len(silent) == 1 and not is_confirmed and _works_one_way(link, directions):
+        # Loss can stall one of a peer's two streams for long. And a peer that sends its messages as
+        # POST requests sends no keepalives.
+        return False
     if _may_be_lossy(window, link, directions):
         return seconds >= MAX_STALL_SECONDS
     if _has_lost_leader(window, link):
         return seconds >= MIN_CUT_SECONDS
-    if LinkSign.NOTHING_ARRIVES in signs:
+    if is_confirmed:
         return seconds >= (MIN_CUT_SECONDS if silent[1:] else ONE_DIRECTION_SECONDS)
-    return seconds >= (KEEPALIVES_SECONDS if silent[1:] else MAX_STALL_SECONDS)
+    return bool(silent[1:]) and seconds >= KEEPALIVES_SECONDS
+
+
+def _works_one_way(link: Link, directions: Directions) -> bool:
+    return any(directions[d].state is LinkState.WORKING for d in both_ways(link))
 
 
 def _has_lost_leader(window: Window, link: Link) -> bool:
