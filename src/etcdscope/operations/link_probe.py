@@ -34,7 +34,9 @@ _COUNTER: Final = re.compile(
     rb'\netcd_network_peer_(sent|received)_bytes_total\{\w+="([0-9a-f]{1,16})"\}'
     rb" (\d{1,20}(?:\.\d+)?(?:e\+\d\d)?)(?=\s)"
 )
-_INACTIVE: Final = re.compile(rb'\netcd_network_active_peers\{[^}]*Remote="([0-9a-f]{1,16})"\} 0\s')
+_INACTIVE: Final = re.compile(
+    rb'\netcd_network_active_peers\{Local="[0-9a-f]{1,16}",Remote="([0-9a-f]{1,16})"\} 0\s'
+)
 
 
 async def measure_links(
