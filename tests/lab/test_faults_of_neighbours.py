@@ -7,7 +7,7 @@ import pytest
 from bench.faults.overlap.clients import TIMEOUT_SECONDS, Clients, keep_writing
 from bench.faults.overlap.trial import background
 
-from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.machine import CGROUPS
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]
@@ -15,12 +15,14 @@ pytestmark = [pytest.mark.live, pytest.mark.etcd]
 HARMLESS = ("small-host", "busy-process", "crowded-core")
 HARMFUL = ("cpu-hog", "cpu-limit", "disk-hog", "memory-hog", "volume-throttled")
 FAULT_SECONDS = 6.0
+# An idle member stays below its CPU limit.
+LOAD = LoadSpec(rate=50.0, reads=0.2, workers=2, watches=5, leases=0)
 
 
 @pytest.mark.parametrize("name", [*HARMLESS, *HARMFUL])
 async def test_only_a_harmful_neighbour_slows_writes_down(name):
     writes = []
-    async with Lab.start(LabSpec(members=1, version="3.5", network="loopback")) as lab:
+    async with Lab.start(LabSpec(members=1, version="3.5", network="loopback", load=LOAD)) as lab:
         await lab.fault(name, "m1")
         began = time.time()
         async with background(keep_writing(lab, writes)):
