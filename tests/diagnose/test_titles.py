@@ -58,6 +58,7 @@ def test_a_title_is_a_plain_sentence_in_both_tenses(key):
     assert not CUT.search(parts.present)
     assert PRESENT_TENSE.search(parts.present) or " may " in parts.present
     assert not PRESENT_TENSE.search(parts.past)
+    assert "not had" not in parts.past
 
 
 @pytest.mark.parametrize(

@@ -172,7 +172,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "errors-rising/lost leases": (Effect.FAILING, "clients are using leases that have expired"),
     "errors-rising/old revisions": (
         Effect.FAILING,
-        "clients are asking for revisions that etcd does not have",
+        "clients are asking for revisions that etcd does not hold",
     ),
     "request-too-large": (Effect.SOME_FAILING, "a client is sending more than etcd accepts"),
     "watchers-slow": (Effect.LATE_UPDATES, "watchers on {subject} are lagging"),
@@ -236,7 +236,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "node-without-member": (Effect.FEWER_MEMBERS, "control-plane {subject} has no etcd member"),
     "member-address-differs": (
         Effect.MAY_LOSE_MEMBER,
-        "{subject} is registered with an address that its node does not have",
+        "{subject} is registered with an address that its node does not use",
     ),
     "etcd-pod-missing": (Effect.MAY_LOSE_MEMBER, "{subject} has no pod"),
     "liveness-kill-loop": (
