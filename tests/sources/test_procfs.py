@@ -423,6 +423,8 @@ def test_the_successor_of_a_process_is_searched_among_new_ones(
 
     (process, port), look = etcd, LocalProcesses(Watched)
     with start(0) as beside:
+        assert beside.stdout
+        beside.stdout.readline()  # until it listens, it could still become the successor
         assert here(port, look)
         process.kill()
         process.wait()

@@ -12,6 +12,7 @@ from etcdscope.detect.status.voters import voters
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
+    APPLIED_INDEX,
     DISCONNECT,
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
@@ -195,3 +196,21 @@ def test_the_table_is_complete_and_a_response_always_ends_an_absence():
     assert set(INDICATED) == set(Indication)
     assert set(INDICATED.values()) == set(Condition)
     assert {next_condition(before, Indication.FOLLOWS) for before in KEPT_DESPITE} == {"serving"}
+
+
+@pytest.mark.parametrize(
+    ("pattern", "applied", "service"),
+    [("...x", [7.0] * 5, "not at all"), ("...x", [7.0, 8.0], "well"), ("..x.", [7.0] * 5, "well")],
+)
+def test_a_stall_ends_only_with_a_read_or_a_write(pattern, applied, service):
+    stalled = MemberStatus(
+        at=NOW - 0.3,
+        condition=Condition.STALLED,
+        since=NOW - 0.3,
+        service=Service.NOT_AT_ALL,
+        unserved_since=NOW - 0.3,
+    )
+
+    seen = cluster(reads(pattern) | {APPLIED_INDEX: applied}, before=stalled)
+
+    assert status(seen, "m3").service == service

@@ -12,6 +12,7 @@ from etcdscope.detect.status.machine import INDICATED, next_condition
 from etcdscope.detect.status.service import ServiceSince, latest_reads, served_by
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.records import replace
+from etcdscope.model.signal import APPLIED_INDEX
 from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting, TimeAway
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -96,11 +97,22 @@ def _served(
     reads = latest_reads(window, member) if seems_back and is_settled else ()
     if reads and reads[-1].failed:  # it answers again, but has completed no read yet
         served = ServiceSince(Service.NOT_AT_ALL, before.impaired_since)
+    elif one.condition is Condition.SERVING and _has_completed_nothing(window, member, before):
+        served = ServiceSince(Service.NOT_AT_ALL, before.unserved_since)
     if quorum_lost_at == inf or not one.responds or served.service is Service.NOT_AT_ALL:
         return served
     if has_quorum(window, member, quorum_lost_at):
         return served
     return ServiceSince(Service.NOT_AT_ALL, min(quorum_lost_at, window.now))
+
+
+def _has_completed_nothing(window: Window, member: str, before: MemberStatus) -> bool:
+    """Return whether a stall goes on, although its evidence has lapsed for a moment."""
+    if before.service is not Service.NOT_AT_ALL or before.away.until >= before.unserved_since:
+        return False
+    reads = latest_reads(window, member)
+    applied = window.numbers(member, APPLIED_INDEX, over=_NEW_READ_SECONDS)
+    return bool(reads) and reads[-1].failed and len(set(applied)) == 1
 
 
 def _failed_while_unreachable(
