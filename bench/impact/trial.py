@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import yaml
 
@@ -49,8 +49,9 @@ class Stand:
 
 
 @asynccontextmanager
-async def stand_of(members: int) -> AsyncIterator[Stand]:
-    async with ControlPlane.start(members) as plane:
+async def stand_of(members: int, **settings: Any) -> AsyncIterator[Stand]:  # noqa: ANN401
+    """``settings``: as for ``ControlPlane.start``."""
+    async with ControlPlane.start(members, **settings) as plane:
         for name in ("namespace", "serviceaccount", "rbac"):
             await plane.create(yaml.safe_load_all((MANIFESTS / f"{name}.yaml").read_text()))
         async with writing(plane) as writes:

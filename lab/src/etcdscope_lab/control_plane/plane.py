@@ -12,7 +12,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
-from typing import Final, Self
+from typing import Any, Final, Self
 
 from etcdscope_lab import programs
 from etcdscope_lab.certificates import Authority
@@ -73,8 +73,16 @@ class ControlPlane:
 
     @classmethod
     @asynccontextmanager
-    async def start(cls, members: int = 3, etcd: str | None = "3.5") -> AsyncIterator[Self]:
-        """Yield a control plane once its API servers are ready and both Leases are held."""
+    async def start(
+        cls,
+        members: int = 3,
+        etcd: str | None = "3.5",
+        **settings: Any,  # noqa: ANN401
+    ) -> AsyncIterator[Self]:
+        """Yield a control plane once its API servers are ready and both Leases are held.
+
+        ``settings``: further fields of its etcd's ``LabSpec``.
+        """
         try:
             found = {
                 name: await asyncio.to_thread(programs.find, name, VERSION)
@@ -82,7 +90,7 @@ class ControlPlane:
             }
         except programs.ProgramMissing as error:
             raise LabError(str(error)) from error
-        spec = LabSpec(members, etcd, network="loopback", tls=True)
+        spec = LabSpec(members, etcd, network="loopback", tls=True, **settings)
         async with Lab.start(spec) as lab, AsyncExitStack() as stack:
             plane = cls(lab, found)
             stack.push_async_callback(plane._end)
