@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bench.beside_prometheus.prometheus import JOB, STOCK
+from bench.beside_prometheus.prometheus import JOB, STOCK, tls_settings
 from etcdscope_lab.children import leash
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.programs import find
@@ -79,17 +79,8 @@ def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tu
 
 def scrape_job(lab: Lab, name: str) -> dict[str, Any]:
     """Return the scrape configuration for all members, with the client certificate if any."""
-    job: dict[str, Any] = {
+    return {
         "job_name": name,
         "static_configs": [{"targets": [urlsplit(url).netloc for url in lab.endpoints]}],
+        **tls_settings(lab.certificates),
     }
-    if files := lab.certificates:
-        job |= {
-            "scheme": "https",
-            "tls_config": {
-                "ca_file": str(files.ca),
-                "cert_file": str(files.cert),
-                "key_file": str(files.key),
-            },
-        }
-    return job

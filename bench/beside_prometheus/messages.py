@@ -15,15 +15,21 @@ from bench.beside_prometheus.prometheus import job_of
 from bench.beside_prometheus.results import Delivery
 
 ALERTMANAGER: Final = "alertmanager"
-AFTER_SUMMARY: Final = ("Impact:", "First step:", "Started ")
+IMPACT: Final = "Impact:"
+AFTER_SUMMARY: Final = (IMPACT, "First step:", "Started ")
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message about a problem. ``text`` is what it states, without its advice."""
+    """What a message states, without its advice.
+
+    ``text``: the problem; empty if the message only reports an end. ``outcome``: what it says of
+    the impact, and of problems that are over.
+    """
 
     at: float
     text: str
+    outcome: str = ""
 
 
 @asynccontextmanager
@@ -51,12 +57,16 @@ def chat_of(cluster: str) -> str:
 
 
 def from_etcdscope(deliveries: Iterable[Delivery], cluster: str) -> Iterator[Message]:
-    """Yield the title and summary of each Slack message, unless it reports a problem's end."""
+    """Yield each Slack message. Its title and summary state the problem, or else its end."""
     for delivery in deliveries:
         if delivery.path == chat_of(cluster):
             (details,) = delivery.body["attachments"]
-            if details["color"] != "good":
-                yield Message(delivery.at, _statement(delivery.body["text"], details["text"]))
+            statement = _statement(delivery.body["text"], details["text"])
+            if details["color"] == "good":
+                yield Message(delivery.at, "", statement)
+            else:
+                impact = (line for line in details["text"].splitlines() if line.startswith(IMPACT))
+                yield Message(delivery.at, statement, "\n".join(impact))
 
 
 def _statement(title: str, details: str) -> str:
@@ -70,16 +80,13 @@ def _statement(title: str, details: str) -> str:
 
 
 def from_alertmanager(deliveries: Iterable[Delivery], cluster: str) -> Iterator[Message]:
-    """Yield each notification that has a firing alert, with all their annotations and labels."""
+    """Yield each notification about the cluster, with its alerts' annotations and labels."""
     for delivery in deliveries:
         alerts = delivery.body["alerts"] if delivery.path == ALERTMANAGER else ()
-        firing = [
-            _text_of(alert)
-            for alert in alerts
-            if alert["status"] == "firing" and alert["labels"].get("job") == job_of(cluster)
-        ]
-        if firing:
-            yield Message(delivery.at, "\n".join(firing))
+        if ours := [alert for alert in alerts if alert["labels"].get("job") == job_of(cluster)]:
+            firing = (_text_of(alert) for alert in ours if alert["status"] == "firing")
+            resolved = (_text_of(alert) for alert in ours if alert["status"] != "firing")
+            yield Message(delivery.at, "\n".join(firing), "\n".join(resolved))
 
 
 def _text_of(alert: dict[str, Any]) -> str:

@@ -14,6 +14,7 @@ import aiohttp
 
 from bench.beside_prometheus import results
 from etcdscope_lab.alertmanager import runnable
+from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.programs import Program, find
 from etcdscope_lab.spec import LabError
@@ -51,6 +52,14 @@ class Programs:
         return cls(find("prometheus"), find("alertmanager"), rules.resolve())
 
 
+@dataclass(frozen=True, slots=True)
+class Targets:
+    """The members of a cluster, and the client certificate if they require one."""
+
+    endpoints: Sequence[str]
+    certificates: Certificates | None = None
+
+
 @dataclass
 class Prometheus:
     """The running servers. Each cluster is a job, whose targets are in a file."""
@@ -75,6 +84,11 @@ class Prometheus:
         """Return the alerts that are pending or firing."""
         return list((await self._get("alerts"))["alerts"])
 
+    async def pending(self, cluster: str) -> list[str]:
+        """Return the names of the cluster's alerts that wait for their hold time to pass."""
+        waiting = (one["labels"] for one in await self.alerts() if one["state"] == "pending")
+        return sorted({one["alertname"] for one in waiting if one.get("job") == job_of(cluster)})
+
     async def scraped_members(self, cluster: str) -> int:
         """Return how many members of the cluster were ever scraped successfully."""
         query = f'max_over_time(up{{job="{job_of(cluster)}"}}[1d]) == 1'
@@ -94,6 +108,14 @@ def job_of(cluster: str) -> str:
     return f"{JOB}-{cluster}"
 
 
+def tls_settings(files: Certificates | None) -> dict[str, Any]:
+    """Return what a scrape configuration needs to use this client certificate."""
+    if not files:
+        return {}
+    paths = {"ca_file": str(files.ca), "cert_file": str(files.cert), "key_file": str(files.key)}
+    return {"scheme": "https", "tls_config": paths}
+
+
 def free_address() -> str:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
@@ -102,24 +124,24 @@ def free_address() -> str:
 
 @asynccontextmanager
 async def watching(
-    clusters: Mapping[str, Sequence[str]],
+    clusters: Mapping[str, Targets],
     programs: Programs,
     webhook: str,
     folder: Path,
     timing: Timing = STOCK,
 ) -> AsyncIterator[Prometheus]:
-    """Run both servers for the length of the block. ``clusters``: endpoints by name.
+    """Run both servers for the length of the block. ``clusters``: by name.
 
     Their configurations, logs and data stay in ``folder``. Errors: ``LabError``.
     """
     address, alertmanager = free_address(), free_address()
     server = Prometheus(f"http://{address}", folder)
-    scraping = _prometheus_configuration(server, [*clusters], programs.rules, alertmanager, timing)
+    scraping = _prometheus_configuration(server, clusters, programs.rules, alertmanager, timing)
     # JSON is YAML.
     results.write(folder / "prometheus.yml", scraping)
     results.write(folder / "alertmanager.yml", _alertmanager_configuration(webhook, timing))
-    for cluster, endpoints in clusters.items():
-        server.set_targets(cluster, endpoints)
+    for cluster, targets in clusters.items():
+        server.set_targets(cluster, targets.endpoints)
 
     async with AsyncExitStack() as stack:
 
@@ -163,7 +185,11 @@ def _last_line(log: Path) -> str:
 
 
 def _prometheus_configuration(
-    server: Prometheus, clusters: Sequence[str], rules: Path, alertmanager: str, timing: Timing
+    server: Prometheus,
+    clusters: Mapping[str, Targets],
+    rules: Path,
+    alertmanager: str,
+    timing: Timing,
 ) -> dict[str, Any]:
     return {
         "global": {"scrape_interval": timing.interval, "evaluation_interval": timing.interval},
@@ -173,8 +199,9 @@ def _prometheus_configuration(
             {
                 "job_name": job_of(cluster),
                 "file_sd_configs": [{"files": [str(server.targets_file(cluster).resolve())]}],
+                **tls_settings(targets.certificates),
             }
-            for cluster in clusters
+            for cluster, targets in clusters.items()
         ],
     }
 

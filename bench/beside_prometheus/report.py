@@ -42,13 +42,14 @@ def outcomes(folder: Path) -> list[Outcome]:
 
 
 def report(folder: Path, found: Sequence[Outcome]) -> str:
-    """Return the table, its totals, what spoils it, and how it was measured."""
+    """Return the tables, the totals, what spoils them, and how it was measured."""
     head = ["what happens"]
     for name in MONITORS:
         head += [f"{name}: message", "cause", "member"]
     valid = [one for one in found if not one.invalid]
     parts = (
         table(head, map(_cells, found)),
+        _details(valid),
         "\n".join(_totals(name, valid) for name in MONITORS),
         "\n".join(_remarks(found)),
         _circumstances(folder),
@@ -65,6 +66,9 @@ def transcript(found: Sequence[Outcome]) -> str:
             for message in (*verdict.early, *verdict.messages):
                 text = message.text.replace("\n", "\n  ")
                 lines.append(f"- {name}, {message.at - one.trial.onset:+.0f} s: {text}")
+            if detail := verdict.with_detail:
+                text = f"{detail.text}\n{detail.outcome}".strip().replace("\n", "\n  ")
+                lines.append(f"- {name}, {detail.at - one.trial.onset:+.0f} s, detail: {text}")
         lines.append("")
     return "\n".join(lines)
 
@@ -92,6 +96,24 @@ def _verdict_cells(row: Row, verdict: Verdict) -> list[str]:
     return [duration(first), named, member]
 
 
+def _details(valid: Sequence[Outcome]) -> str:
+    """Return the table of what only some rows ask of a message; nothing without such rows."""
+    rows = [
+        [one.row.title, one.row.detail.title, *(_detail_cell(one, name) for name in MONITORS)]
+        for one in valid
+        if one.row.detail
+    ]
+    return table(["what happens", "a message says", *MONITORS], rows) if rows else ""
+
+
+def _detail_cell(one: Outcome, monitor: str) -> str:
+    message = one.verdicts[monitor].with_detail
+    if message is None:
+        return "no"
+    when = f"after {duration(message.at - one.trial.onset)}"
+    return when if message.text else f"{when}, with the end"
+
+
 def _totals(name: str, valid: Sequence[Outcome]) -> str:
     faults = [one.verdicts[name] for one in valid if not one.row.is_harmless]
     harmless = [one.verdicts[name] for one in valid if one.row.is_harmless]
@@ -110,6 +132,10 @@ def _remarks(found: Sequence[Outcome]) -> Iterator[str]:
     for one in found:
         if one.invalid:
             yield f"- No result for `{one.row.id}`: {one.invalid}"
+        if alerts := ", ".join(one.trial.pending_before):
+            yield f"- Pending before `{one.row.id}` began, so it may have fired early: {alerts}"
+        if alerts := ", ".join(one.trial.pending_after):
+            yield f"- Pending when `{one.row.id}` ended, so it may have fired later: {alerts}"
         for name, verdict in one.verdicts.items():
             for message in verdict.early:
                 first_line = message.text.partition("\n")[0]

@@ -6,7 +6,7 @@ machine.jsonl            the load average and the busy share of the cores
 alerts.jsonl             the alerts that were pending or firing in Prometheus, once a minute
 prometheus/              configurations, logs and data of Prometheus and Alertmanager
 ROW/trial.json           what was done to the row's cluster, and the cluster's states
-ROW/agent.recording      for `etcdscope replay`; beside it the logs of the agent and the members
+ROW/agent.recording      for `etcdscope replay`; beside it the logs of the cluster and the agent
 """
 
 from dataclasses import dataclass, field
@@ -44,6 +44,7 @@ class Trial:
     ``cluster`` is the name by which the monitors know it, which gives no hint of the fault.
     ``onset``: when the fault or event began. ``ended``: until when the cluster was watched.
     ``faulty``: the name, address and id of each member at fault.
+    ``pending_before`` and ``pending_after``: the alerts that were pending at these two times.
     """
 
     row: str
@@ -53,6 +54,8 @@ class Trial:
     faulty: list[tuple[str, ...]] = field(default_factory=list)
     states: list[State] = field(default_factory=list)
     error: str = ""
+    pending_before: list[str] = field(default_factory=list)
+    pending_after: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)

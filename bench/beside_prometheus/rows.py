@@ -1,15 +1,18 @@
-"""The twelve faults and six harmless events, with the words that name each cause."""
+"""The fourteen faults and six harmless events, with the words that name each cause."""
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from itertools import count
-from typing import Final
+from typing import Final, Literal
 
 from bench.beside_prometheus.state import State, read_state
 from bench.faults import works
+from bench.faults.busy_node.trial import make_leader
 from etcdscope_lab.cluster import Lab, LabError
+from etcdscope_lab.control_plane.component import CONTROLLERS
 from etcdscope_lab.faults.space import NO_SPACE
 from etcdscope_lab.gateway import after, encoded
 from etcdscope_lab.injection import Option
@@ -19,6 +22,10 @@ QUOTA_BYTES: Final = 128 * MIB
 BATCH_PREFIX: Final = "/batch"
 # The size of a database changes when etcd commits it, every 100 ms.
 COMMIT_SECONDS: Final = 0.15
+HOSTED_MEMBER: Final = "m1"
+NEIGHBOUR: Final = "log-shipper"
+# A controller exits if it cannot renew its Lease for 10 s.
+STALL_SECONDS: Final = 30.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +42,23 @@ Proof = Callable[[Sequence[State]], bool]
 
 
 @dataclass(frozen=True, slots=True)
+class Detail:
+    """What a message should say beyond cause and member. ``words`` is a regular expression."""
+
+    title: str
+    words: str
+
+
+@dataclass(frozen=True, slots=True)
 class Row:
     """One row of the table, which gets a cluster of its own.
 
     ``cause`` is a regular expression for the words that name the cause; a harmless event has none.
     ``proof`` says whether the cluster ended as the row intends. ``prepare`` runs before the
     monitors start. ``rate`` is the load in requests a second.
+
+    ``setting`` says what the agent sees beside the network. With "host", it runs on the small host
+    of ``HOSTED_MEMBER``. With "kubernetes", a control plane takes the place of the load.
     """
 
     id: str
@@ -51,6 +69,8 @@ class Row:
     prepare: works.Doing | None = None
     quota_bytes: int | None = None
     rate: float = 3.0
+    setting: Literal["network", "host", "kubernetes"] = "network"
+    detail: Detail | None = None
 
     @property
     def is_harmless(self) -> bool:
@@ -132,6 +152,18 @@ async def stall_each_leader(lab: Lab) -> None:
     await lab.fault("flap", stop_s=stall, run_s=60.0 - stall)
 
 
+async def lead_from_small_host(lab: Lab) -> None:
+    await lab.fault("small-host", HOSTED_MEMBER)
+    await make_leader(lab, HOSTED_MEMBER)
+
+
+async def stall_all_disks(lab: Lab) -> Onset:
+    stall = await lab.fault("disk-hang", "all")
+    await asyncio.sleep(STALL_SECONDS)
+    await lab.heal(stall)
+    return Onset(stall.at.timestamp())
+
+
 async def crash_and_restart(lab: Lab) -> None:
     crash = await lab.fault("kill", "leader")
     await asyncio.sleep(10.0)
@@ -177,12 +209,27 @@ def is_fragmented(states: Sequence[State]) -> bool:
 
 is_whole: Final = members(answering=3, with_leader=3)
 
+
+def controllers_were_replaced(states: Sequence[State]) -> bool:
+    """Both exited between the states around the stall, and everything works again at the end."""
+    exited = Counter(states[1].lost_lease) - Counter(states[0].lost_lease)
+    return set(exited) == set(states[-1].leading) == set(CONTROLLERS) and is_whole(states)
+
+
 # --- the table --------------------------------------------------------------------------------
 
 # The words are generous. "Down" names any member that is gone, and "has no leader" an isolated one.
 GONE: Final = r"\bdown\b|unreachable"
+SLOW_DISK: Final = (
+    r"\bdisks?\b(?! space)|\bstorage\b.* (stall|hang|hung|slow)|fsync|commit durations"
+)
 SLOW_NETWORK: Final = r"(communication|link|network)\b.* slow"
 FULL: Final = r"quota|size limit|NOSPACE|running full|out of disk space"
+# Only the past tense counts, because a warning that they may exit does not say that they did.
+CONTROLLERS_EXITED: Final = (
+    r"(controllers|controller.manager|scheduler) (has |have |was |were )?"
+    r"(lost (its|their) (leadership|lease)|exited|restarted)"
+)
 
 # The rows whose alerts have the longest hold time come first, and so begin first.
 ROWS: Final = (
@@ -219,7 +266,17 @@ ROWS: Final = (
         "Each fsync of the leader takes 300 ms",
         inject("slow-disk", "leader", delay_s=0.3),
         requests_take(0.3),
-        cause=r"\bdisk\b(?! space)|fsync|commit durations",
+        cause=SLOW_DISK,
+    ),
+    Row(
+        "neighbour",
+        "Another process saturates the leader's disk",
+        inject("disk-hog", HOSTED_MEMBER, program=NEIGHBOUR),
+        requests_take(0.1),
+        cause=SLOW_DISK,
+        prepare=lead_from_small_host,
+        setting="host",
+        detail=Detail("which process it is", NEIGHBOUR),
     ),
     Row(
         "slow-network",
@@ -275,6 +332,15 @@ ROWS: Final = (
         cause=FULL,
         prepare=fill_two_thirds,
         quota_bytes=QUOTA_BYTES,
+    ),
+    Row(
+        "controllers",
+        f"All disks hang for {STALL_SECONDS:.0f} s, and Kubernetes' controllers exit",
+        stall_all_disks,
+        controllers_were_replaced,
+        cause=SLOW_DISK,
+        setting="kubernetes",
+        detail=Detail("that the controllers exited", CONTROLLERS_EXITED),
     ),
     Row("rolling-restart", "A rolling restart", carry_out(works.rolling_restart), is_whole),
     Row("leader-transfer", "Two transfers of leadership", carry_out(works.move_leader), is_whole),

@@ -10,26 +10,29 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from bench.beside_prometheus import results
 from bench.beside_prometheus.messages import ALERTMANAGER, chat_of, receiving
 from bench.beside_prometheus.prometheus import (
     Programs,
     Prometheus,
+    Targets,
     free_address,
     until_serving,
     watching,
 )
 from bench.beside_prometheus.results import MachineLoad, Run, Trial
-from bench.beside_prometheus.rows import Row
+from bench.beside_prometheus.rows import HOSTED_MEMBER, Row
 from bench.beside_prometheus.state import PERIOD, read_state
 from bench.faults.overlap.trial import OWN_PROCESSES, background, memory_directory, stop_group
 from bench.faults.specs import FLAGS
+from bench.impact.trial import Stand, stand_of
 from bench.markdown import by_cause
 from bench.monitors import ETCDSCOPE
 from etcdscope_lab.children import spawn
 from etcdscope_lab.cluster import Lab, LabError, LabSpec, LoadSpec
+from etcdscope_lab.faults.neighbours import beside
 from etcdscope_lab.process_usage import idle_seconds
 
 # So that the injections do not compete for the cores.
@@ -43,13 +46,17 @@ SAMPLE_SECONDS: Final = 15.0
 
 @dataclass
 class Site:
-    """A row with its cluster and its agent, which ``stack`` stops."""
+    """A row with its cluster and its agent, which ``stack`` stops.
+
+    ``stand``: the control plane, if the row has one.
+    """
 
     row: Row
     trial: Trial
     folder: Path
     run: Run
     stack: AsyncExitStack = field(default_factory=AsyncExitStack)
+    stand: Stand | None = None
     lab: Lab = field(init=False)
     agent: Process = field(init=False)
 
@@ -67,20 +74,24 @@ class Site:
             self.save()
 
     async def start_cluster(self) -> None:
-        spec = LabSpec(
-            version=self.run.versions["etcd"],
-            network="namespaces",
-            directory=memory_directory(),
-            quota_bytes=self.row.quota_bytes,
-            extra_flags=FLAGS,
-            heartbeat_ms=self.run.heartbeat_ms,
-            election_ms=10 * self.run.heartbeat_ms,
-            load=LoadSpec(rate=self.row.rate, reads=0.2, workers=2, watches=3, leases=1),
-        )
+        version = self.run.versions["etcd"]
+        settings: dict[str, Any] = {
+            "directory": memory_directory(),
+            "quota_bytes": self.row.quota_bytes,
+            "extra_flags": FLAGS,
+            "heartbeat_ms": self.run.heartbeat_ms,
+            "election_ms": 10 * self.run.heartbeat_ms,
+        }
         async with AsyncExitStack() as stack:
-            self.lab = await stack.enter_async_context(Lab.start(spec))
+            if self.row.setting == "kubernetes":
+                self.stand = await stack.enter_async_context(stand_of(3, etcd=version, **settings))
+                self.lab = self.stand.plane.lab
+            else:
+                load = LoadSpec(rate=self.row.rate, reads=0.2, workers=2, watches=3, leases=1)
+                spec = LabSpec(version=version, network="namespaces", load=load, **settings)
+                self.lab = await stack.enter_async_context(Lab.start(spec))
+                await self.lab.network.arm()
             stack.callback(self._keep_logs)
-            await self.lab.network.arm()
             if self.row.prepare:
                 await self.row.prepare(self.lab)
             self.stack.push_async_exit(stack.pop_all())
@@ -89,9 +100,11 @@ class Site:
         address, log = free_address(), self.folder / "agent.log"
         recording = self.folder / "agent.recording"
         recording.unlink(missing_ok=True)  # of a start that failed
+        prefix = beside(self.lab, HOSTED_MEMBER) if self.row.setting == "host" else OWN_PROCESSES
+        endpoints = ("--endpoints", ",".join(self.lab.endpoints))
         argv = (
-            *(*OWN_PROCESSES, ETCDSCOPE, "serve", "--listen", address),
-            *("--endpoints", ",".join(self.lab.endpoints)),
+            *(*prefix, ETCDSCOPE, "serve", "--listen", address),
+            *(await self.stand.agent_flags() if self.stand else endpoints),
             *("--slack", f"{receiver}/{chat_of(self.trial.cluster)}"),
             *("--record", str(recording)),
         )
@@ -105,7 +118,8 @@ class Site:
         """Begin the fault or event, and watch the cluster until the window ends."""
         trial, lab = self.trial, self.lab
         await asyncio.sleep(after_seconds)
-        trial.states.append(await read_state(lab))
+        trial.states.append(await read_state(lab, self.stand))
+        trial.pending_before = await prometheus.pending(trial.cluster)
         async with asyncio.timeout(BEGIN_SECONDS):
             onset = await self.row.begin(lab)
         prometheus.set_targets(trial.cluster, lab.endpoints)
@@ -118,11 +132,12 @@ class Site:
         while True:
             self.save()
             await asyncio.sleep(min(PERIOD.total_seconds(), end - time.time()))
-            trial.states.append(await read_state(lab))
+            trial.states.append(await read_state(lab, self.stand))
             if time.time() >= end:
                 break
         trial.ended = end
         await self._check_monitors(prometheus)
+        trial.pending_after = await prometheus.pending(trial.cluster)
 
     async def _check_monitors(self, prometheus: Prometheus) -> None:
         """Silence counts only if the monitor was at work."""
@@ -134,7 +149,8 @@ class Site:
             raise LabError("Prometheus has not scraped every member; is the warm-up too short?")
 
     def _keep_logs(self) -> None:
-        for log in self.lab.directory.glob("*.log"):
+        components = self.stand.plane.components if self.stand else ()
+        for log in (*self.lab.directory.glob("*.log"), *(one.log for one in components)):
             shutil.copy(log, self.folder)
 
 
@@ -162,7 +178,9 @@ async def run_rows(rows: Sequence[Row], run: Run, programs: Programs, folder: Pa
         ready = [site for site in sites if not site.trial.error]
         if not ready:
             return
-        clusters = {site.trial.cluster: site.lab.endpoints for site in ready}
+        clusters = {
+            site.trial.cluster: Targets(site.lab.endpoints, site.lab.certificates) for site in ready
+        }
         webhook = f"{receiver}/{ALERTMANAGER}"
         async with (
             watching(clusters, programs, webhook, folder / "prometheus") as prometheus,

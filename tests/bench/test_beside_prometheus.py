@@ -17,6 +17,11 @@ M1, M2 = ("m1", "198.18.0.1", "a1b2"), ("m2", "198.18.0.2", "c3d4")
 WHOLE = State(90.0, answering=3, with_leader=3)
 ONE_GONE = State(1400.0, answering=2, with_leader=2)
 KILLED = Trial("killed", "c01", 100.0, 1400.0, faulty=[M1], states=[WHOLE, ONE_GONE])
+BOTH = ("kube-controller-manager", "kube-scheduler")
+LED = replace(WHOLE, leading=BOTH)
+REPLACED = replace(LED, lost_lease=BOTH)
+STALLED = Trial("controllers", "c02", 100.0, 580.0, states=[LED, REPLACED])
+EXITED = "The scheduler and the controller manager lost their leadership, and were replaced."
 
 
 def chat(at, title, cluster="c01", color="warning", summary=""):
@@ -34,6 +39,15 @@ def notification(at, *alerts):
     return Delivery(at, "alertmanager", {"alerts": list(alerts)})
 
 
+def keep_run(folder, trials, deliveries):
+    run = Run(tuple(trial.row for trial in trials), 240, 1320, 250, {"etcd": "3.5.30"})
+    results.write(folder / results.RUN, run)
+    for trial in trials:
+        results.write(folder / trial.row / results.TRIAL, trial)
+    for delivery in deliveries:
+        results.append(folder / results.DELIVERIES, delivery)
+
+
 @pytest.mark.parametrize(
     ("messages", "first", "cause", "member"),
     [
@@ -48,6 +62,7 @@ def notification(at, *alerts):
         pytest.param([(700, "down"), (160, "m1 lags")], 60, 600, True, id="the cause comes later"),
         pytest.param([(94, "m1 is down")], None, None, False, id="before the fault"),
         pytest.param([(1401, "m1 is down")], None, None, False, id="after the window"),
+        pytest.param([(160, "", "m1 was down")], None, None, False, id="only an end"),
     ],
 )
 def test_a_fault_is_judged_by_time_cause_and_member(messages, first, cause, member):
@@ -73,6 +88,11 @@ def test_each_member_at_fault_must_be_mentioned(faulty, text, member):
         ("slow-disk", "Writes are slow: leader m1 waits 300 ms for its WAL disk", True),
         ("slow-disk", "etcd grpc requests are slow", False),
         ("slow-disk", "running out of disk space", False),
+        ("neighbour", "log-shipper.service is keeping the disk of member m1 busy", True),
+        ("neighbour", "etcd grpc requests are slow", False),
+        ("controllers", "The disks of all members hang", True),
+        ("controllers", "Kubernetes cannot save changes", False),
+        ("controllers", "less than 50% of the actual allocated storage", False),
         ("slow-network", "etcd cluster member communication is slow", True),
         ("slow-network", "Link between m1 and m2 is slow", True),
         ("slow-network", "Requests through m2 are slow", False),
@@ -89,7 +109,48 @@ def test_a_symptom_is_not_the_cause(row, text, is_named):
     assert (verdict.cause_seconds is not None) is is_named
 
 
-def test_of_a_chat_only_the_statements_of_problems_in_that_cluster_count():
+@pytest.mark.parametrize(
+    ("row", "message", "is_said"),
+    [
+        ("neighbour", (160, "log-shipper.service is keeping the disk busy"), True),
+        ("neighbour", (160, "Another process is keeping the disk busy"), False),
+        ("neighbour", (160, "indexer.service is keeping the disk busy"), False),
+        ("neighbour", (94, "log-shipper.service is keeping the disk busy"), False),
+        ("controllers", (160, "", EXITED), True),
+        ("controllers", (160, "A disk hangs", f"Impact: {EXITED}"), True),
+        ("controllers", (160, "kube-scheduler has exited"), True),
+        ("controllers", (160, "A disk hangs", "Impact: The controllers may have exited."), False),
+        ("controllers", (160, "The scheduler can lose its leadership"), False),
+        ("controllers", (160, "m1 lost its leadership"), False),
+        ("controllers", (581, "", EXITED), False),
+        ("killed", (160, "", EXITED), False),
+    ],
+)
+def test_a_detail_counts_if_a_message_in_the_window_states_it_as_a_fact(row, message, is_said):
+    verdict = judge(ROW[row], STALLED, [Message(*message)])
+
+    assert (verdict.with_detail is not None) is is_said
+
+
+@pytest.mark.parametrize(
+    ("states", "is_proved"),
+    [
+        pytest.param([LED, REPLACED, REPLACED], True, id="both exited"),
+        pytest.param([LED, LED], False, id="they outlasted the stall"),
+        pytest.param([LED, replace(LED, lost_lease=BOTH[:1])], False, id="only one exited"),
+        pytest.param([REPLACED, REPLACED], False, id="they exited before the stall"),
+        pytest.param([LED, LED, REPLACED], False, id="they exited minutes later"),
+        pytest.param([LED, replace(REPLACED, leading=())], False, id="no successors"),
+        pytest.param([LED, replace(REPLACED, with_leader=0)], False, id="etcd has not recovered"),
+    ],
+)
+def test_the_stall_has_a_result_only_if_it_ended_both_controllers(states, is_proved):
+    why = why_invalid(ROW["controllers"], replace(STALLED, states=states))
+
+    assert (not why) is is_proved
+
+
+def test_of_a_chat_only_the_statements_of_problems_in_that_cluster_are_the_text():
     deliveries = [
         chat(1, "A member is down", summary="It is m3.\n"),
         chat(2, "m3 is down", cluster="c02"),
@@ -97,10 +158,13 @@ def test_of_a_chat_only_the_statements_of_problems_in_that_cluster_count():
         notification(4, alert("down")),
     ]
 
-    assert list(from_etcdscope(deliveries, "c01")) == [Message(1, "A member is down\nIt is m3.")]
+    assert list(from_etcdscope(deliveries, "c01")) == [
+        Message(1, "A member is down\nIt is m3.", outcome="Impact: None."),
+        Message(3, "", outcome="resolved"),
+    ]
 
 
-def test_of_alertmanager_only_the_firing_alerts_of_that_cluster_count():
+def test_of_alertmanager_only_the_firing_alerts_of_that_cluster_are_the_text():
     deliveries = [
         notification(1, alert("Slow.", To="a1b2"), alert("Over.", status="resolved")),
         notification(2, alert("Down.", cluster="c02")),
@@ -108,7 +172,10 @@ def test_of_alertmanager_only_the_firing_alerts_of_that_cluster_count():
         chat(4, "m1 is down"),
     ]
 
-    assert list(from_alertmanager(deliveries, "c01")) == [Message(1, "Slow. job=etcd-c01 To=a1b2")]
+    assert list(from_alertmanager(deliveries, "c01")) == [
+        Message(1, "Slow. job=etcd-c01 To=a1b2", outcome="Over. job=etcd-c01"),
+        Message(3, "", outcome="Slow. job=etcd-c01"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -145,17 +212,13 @@ def test_the_table_shows_losses_and_leaves_a_failed_row_out_of_the_totals(tmp_pa
         Trial("frozen", "c02", error="no leader for 20 s"),
         Trial("crash", "c03", 100.0, 1400.0, states=[WHOLE, WHOLE]),
     )
-    run = Run(tuple(trial.row for trial in trials), 240, 1320, 250, {"etcd": "3.5.30"})
-    results.write(tmp_path / results.RUN, run)
-    for trial in trials:
-        results.write(tmp_path / trial.row / results.TRIAL, trial)
-    for delivery in (
+    deliveries = (
         chat(50, "m2 is slow"),
         chat(130, "m1 is down", cluster="c03"),
         notification(190, alert("No leader.")),
         notification(1360, alert("Members are down.")),
-    ):
-        results.append(tmp_path / results.DELIVERIES, delivery)
+    )
+    keep_run(tmp_path, trials, deliveries)
 
     found = outcomes(tmp_path)
 
@@ -177,3 +240,34 @@ def test_the_table_shows_losses_and_leaves_a_failed_row_out_of_the_totals(tmp_pa
         "- No result for `frozen`: no leader for 20 s",
     ]
     assert "- Prometheus, +1260 s: Members are down. job=etcd-c01" in transcript(found)
+
+
+def test_a_second_table_says_when_each_detail_came(tmp_path):
+    slow = replace(WHOLE, slow_seconds=0.4)
+    neighbour = Trial("neighbour", "c01", 100.0, 880.0, faulty=[M1], states=[WHOLE, slow])
+    deliveries = (
+        chat(112, "The disks hang", cluster="c02"),
+        chat(160, "Resolved", cluster="c02", color="good", summary=f"{EXITED}\n"),
+        chat(165, "log-shipper keeps the disk of m1 busy"),
+        notification(760, alert("fsync durations are too high")),
+    )
+    keep_run(tmp_path, (neighbour, STALLED), deliveries)
+
+    found = outcomes(tmp_path)
+
+    _, details, totals, _ = report(tmp_path, found).split("\n\n")
+    assert [line.split(" | ", 1)[1] for line in details.splitlines()[2:]] == [
+        "which process it is | after 65 s | no |",
+        "that the controllers exited | after 60 s, with the end | no |",
+    ]
+    assert "2 messages about faults in all" in totals.splitlines()[0]
+    assert f"- etcdscope, +60 s, detail: Resolved\n  {EXITED}" in transcript(found)
+
+
+def test_the_report_names_the_alerts_that_were_pending_at_either_end_of_the_window(tmp_path):
+    keep_run(tmp_path, [replace(KILLED, pending_before=["Slow"], pending_after=["Down"])], ())
+
+    assert report(tmp_path, outcomes(tmp_path)).splitlines()[-4:-2] == [
+        "- Pending before `killed` began, so it may have fired early: Slow",
+        "- Pending when `killed` ended, so it may have fired later: Down",
+    ]

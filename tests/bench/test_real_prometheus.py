@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from bench.beside_prometheus import results
 from bench.beside_prometheus.messages import ALERTMANAGER, from_alertmanager, receiving
-from bench.beside_prometheus.prometheus import Programs, Timing, watching
+from bench.beside_prometheus.prometheus import Programs, Targets, Timing, watching
 from tests.deadline import HANG_S
 from tests.etcd.servers import free_port
 
@@ -22,6 +22,9 @@ groups:
   - alert: Gone
     expr: up{job=~".*etcd.*"} == 0
     annotations: {description: "{{ $labels.instance }} is down."}
+  - alert: GoneForLong
+    expr: up{job=~".*etcd.*"} == 0
+    for: 1h
 """
 
 
@@ -34,7 +37,7 @@ async def programs_with(rules, folder):
 async def test_an_alert_arrives_as_a_message_about_its_own_cluster(tmp_path):
     programs = await programs_with(RULES, tmp_path)
     file, gone = tmp_path / results.DELIVERIES, f"127.0.0.1:{free_port()}"
-    clusters = {"c01": [], "c02": [f"http://{gone}"]}
+    clusters = {"c01": Targets([]), "c02": Targets([f"http://{gone}"])}
 
     async with (
         receiving(file) as receiver,
@@ -43,7 +46,10 @@ async def test_an_alert_arrives_as_a_message_about_its_own_cluster(tmp_path):
     ):
         while not (deliveries := results.read_lines(file, results.Delivery)):  # noqa: ASYNC110
             await asyncio.sleep(0.05)
-        assert [alert["state"] for alert in await prometheus.alerts()] == ["firing"]
+        while not (pending := await prometheus.pending("c02")):  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+        assert (pending, await prometheus.pending("c01")) == (["GoneForLong"], [])
+        assert sorted(one["state"] for one in await prometheus.alerts()) == ["firing", "pending"]
         assert await prometheus.scraped_members("c02") == 0
 
     (message,) = from_alertmanager(deliveries, "c02")

@@ -40,7 +40,7 @@ async def carry_out(plan: Plan, setup: Setup, directory: Path, *, brief: bool = 
         target = run.members[0]
         await lab.fault("small-host", target)
         await lab.fault("busy-process", target, program=HARMLESS)
-        await _make_leader(lab, target)
+        await make_leader(lab, target)
         trial = TrialOnHost(run, lab, setup, directory, beside(lab, target) * plan.busy_core)
         async with AsyncExitStack() as stack:
             await stack.enter_async_context(background(keep_writing(lab, run.writes)))
@@ -57,7 +57,7 @@ async def carry_out(plan: Plan, setup: Setup, directory: Path, *, brief: bool = 
     return run
 
 
-async def _make_leader(lab: Lab, name: str) -> None:
+async def make_leader(lab: Lab, name: str) -> None:
     if (leader := await lab.leader()) != name:
         target_id = str(int(lab.member(name).member_id, 16))
         await lab.call("maintenance/transfer-leadership", member=leader, targetID=target_id)
