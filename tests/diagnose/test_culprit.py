@@ -175,6 +175,14 @@ def test_a_small_writer_is_not_blamed_for_a_slow_device():
     assert cause_in_title(finding) == "the disk of member m2 is slow"
 
 
+def test_a_device_is_not_slow_by_itself_while_others_write_much_to_it():
+    use = ResourceUse(2e7, own=5e4, consumers=(Consumer(INDEXER, 2e7),))
+
+    (finding,) = findings(wal_fsync_slow, SLOW | disk(0.32, 0.07) | using("disk", use))
+
+    assert "by itself" not in finding.summary
+
+
 def memory(faults):
     holders = Consumer(INDEXER, 5 * GIB), Consumer(BUILD, 2.5 * GIB, growth=2.4 * GIB)
     return using("memory", ResourceUse(7.9 * GIB, 8 * GIB, 0.2 * GIB, holders, faults))

@@ -230,17 +230,21 @@ def disk_shortage(window: Window, member: str) -> ResourceShortage | None:
     is_busy = not isinstance(busy, float) or busy >= BUSY_DISK_RATIO
     harmful = HARMFUL_BYTES_PER_SECOND if is_measured else HARMFUL_UNMEASURED_BYTES_PER_SECOND
 
+    def others_write_much(use: ResourceUse) -> bool:
+        return use.used - use.own >= max(harmful, TIMES_OWN_WRITES * use.own)
+
     def judge(use: ResourceUse) -> Verdict:
         if use.limit:
             return ShortageReason.OWN_LIMIT, None
-        if is_busy and use.used - use.own >= max(harmful, TIMES_OWN_WRITES * use.own):
+        if is_busy and others_write_much(use):
             return neighbour_or_nobody(use)
         return ShortageReason.DEVICE, None
 
     shortage = decided(window, member, DISK, judge)
     if shortage and shortage.reason is ShortageReason.DEVICE:
         is_local = window.string(member, HOST_VIEW) == "proc"
-        return shortage if is_local and not is_disk_idle(window, member) else None
+        is_unclear = is_disk_idle(window, member) or others_write_much(shortage.use)
+        return shortage if is_local and not is_unclear else None
     return shortage
 
 
