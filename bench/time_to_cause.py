@@ -14,6 +14,10 @@ scrapes. The faulty member is the leader in odd rounds and a follower in even on
 lost by freezing the leader and a follower, or both followers. The slow disk delays each fsync by
 0.3 s. The agents' CPU at the end of the warm-up shows whether they had slowed to their idle pace.
 
+`--faults` can also select faults of links: a cut between the leader and a follower, or between
+the followers, and a follower whose packets are lost (20 %) or delayed (0.1 s). For an incident
+about a link, only its cause is compared.
+
 Exit code 1: this checkout did not name the cause in every trial.
 """
 
@@ -32,16 +36,24 @@ from statistics import mean, median
 from typing import Final
 
 from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, FleetAgent, enter_all, fleet_agent
-from bench.capacity.outage import ZONE_FAULTS, Score, score
+from bench.capacity.outage import ZONE_FAULTS, Score, ZoneFault, score
 from bench.markdown import by_cause, table
 from bench.monitors import HERE, baseline
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope_lab.cluster import Lab
 
 FAULTS: Final = ("killed", "frozen", "isolated", "quorum", "slow-disk")
+# These hit the same roles in every round.
+FIXED_TARGET: Final = {
+    "cut": ZoneFault("cut-pair", "leader,follower", "link-one-way"),
+    "followers-cut": ZoneFault("cut-pair", "followers", "link-one-way"),
+    "loss": ZoneFault("loss", "follower", "link-lossy"),
+    "slow-link": ZoneFault("latency", "follower", "link-slow"),
+}
+KINDS: Final = ZONE_FAULTS | FIXED_TARGET
 TARGETS: Final = ("leader", "follower")
 QUORUM_TARGETS: Final = {"leader": "majority", "follower": "followers"}
-CAUSE_TIMEOUT_SECONDS: Final = 30.0
+CAUSE_TIMEOUT_SECONDS: Final = 60.0
 POLL_SECONDS: Final = 1.0
 # The last part of the warm-up, over which the agents' CPU is measured.
 IDLE_SHARE: Final = 0.2
@@ -69,11 +81,11 @@ class Lane:
 
     async def inject(self, name: str, target: str) -> Trial:
         """Inject a fault, and wait until both agents have given its cause."""
-        kind, began = ZONE_FAULTS[name], time.time()
+        kind, began = KINDS[name], time.time()
         if not all(agent.all_healthy() for agent in self.agents):
             print(f"An agent found its cluster unhealthy before the fault {name}.", file=sys.stderr)
         members = QUORUM_TARGETS[target] if name == "quorum" else target
-        fault = await self.lab.fault(kind.fault, members)
+        fault = await self.lab.fault(kind.fault, kind.members if name in FIXED_TARGET else members)
 
         def scored(agent: FleetAgent) -> Score:
             return score(agent.pages(began), dict.fromkeys(agent.clusters, fault), kind.cause)
@@ -158,7 +170,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     add = parser.add_argument
     add("--before", required=True, metavar="COMMIT", help="the commit to compare with")
-    add("--faults", nargs="+", choices=ZONE_FAULTS, default=FAULTS)
+    add("--faults", nargs="+", choices=KINDS, default=FAULTS)
     add("--target", choices=TARGETS, help="the faulty member in every round")
     add("--repeats", type=int, default=5, help="the number of rounds")
     add("--warm-up", type=float, default=WARM_UP_SECONDS, help="healthy seconds before the faults")

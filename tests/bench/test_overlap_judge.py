@@ -139,6 +139,26 @@ def test_check_is_judged_at_the_moment_of_its_answer(level, incidents, rules):
     assert broken(score_check(run)) == rules
 
 
+@pytest.mark.parametrize(
+    ("served", "at", "is_false"),
+    [
+        ({}, 20, True),
+        ({"m1": FAILS, "m3": FAILS}, 20, False),
+        ({"m1": FAILS, "m3": FAILS}, 0, False),
+    ],
+)
+def test_quorum_lost_is_false_while_most_writes_succeed(served, at, is_false):
+    run = killed(**served)
+    run.check = {
+        "at": iso(ONSET + at),
+        "verdict": "critical",
+        "summary": "Quorum lost",
+        "incidents": [],
+    }
+
+    assert ("false-outage" in broken(score_check(run))) is is_false
+
+
 def test_a_check_without_output_is_wrong():
     run = killed()
     run.check_ended = ONSET + 70

@@ -75,6 +75,17 @@ class Clients:
     def is_outage(self, at: float) -> bool:
         return all(self.sustained(member, at) is Service.NOT_AT_ALL for member in self.members)
 
+    def mostly_succeed(self, at: float) -> bool:
+        """Return whether most writes completed in each of the last two spans, and in the next."""
+        for until in (at - SPAN_SECONDS, at, at + SPAN_SECONDS):
+            after = until - SPAN_SECONDS
+            sent = [w for m in self.members for w in self.writes(m, after - TIMEOUT_SECONDS, until)]
+            ends = (write.sent + write.seconds for write in sent if write.seconds is not None)
+            due = sum(write.sent > after for write in sent)
+            if 2 * sum(after < end <= until for end in ends) <= due:
+                return False
+        return True
+
     def any_completed(self, after: float, until: float) -> bool:
         """Return whether a write was both sent and completed in that period."""
         writes = (write for name in self.members for write in self.writes(name, after, until))

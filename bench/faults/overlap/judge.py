@@ -21,6 +21,7 @@ RECOVERY_SECONDS: Final = 100.0
 RULES: Final = {
     "false-healthy": "never ok while a member fails its clients",
     "level": "the level agrees with what clients get",
+    "false-outage": 'never "Quorum lost" while most writes succeed',
     "unnamed": "names every fault that is not hidden",
     "blamed": "blames no healthy member",
     "message-late": "bad service reaches the chat in time",
@@ -102,9 +103,12 @@ def _score(run: Run, final: Answer, sampled: Sequence[Answer], said: Sequence[An
     blamed = (blame for answer in said for blame in blames(answer, run.faults, clients))
     healthy = [one for one in sampled if one.level == "ok" and clients.failing(one.at)]
     too_low = [one for one in sampled if not _level_agrees(one, clients)]
+    lost = (one for one in sampled if "Quorum lost" in one.summary)
+    too_grave = [one.at - run.faults[0].at for one in lost if clients.mostly_succeed(one.at)]
     broken = {
         "false-healthy": _describe(healthy, run, clients),
         "level": _describe(too_low, run, clients),
+        "false-outage": [f"at {seconds:.0f} s" for seconds in too_grave[:1]],
         "unnamed": [one.fault for one in faults if not (one.named or one.hidden)],
         "blamed": list(dict.fromkeys(blamed)),
     }
