@@ -1,7 +1,7 @@
 """Detects CPU starvation from the latency of requests that a member serves from memory."""
 
 from math import inf
-from statistics import median
+from statistics import median, median_low
 
 from msgspec import Struct
 
@@ -102,7 +102,7 @@ def _recent_times(window: Window, member: str, signal: Signal, *, at_worst: bool
 
 
 class LatencyOutlier(Struct, frozen=True):
-    """The median response times of a member, and of the slowest of the other members."""
+    """The median response times of a member, and of the faster half of the other members."""
 
     seconds: float
     others_seconds: float
@@ -111,7 +111,7 @@ class LatencyOutlier(Struct, frozen=True):
 
 @cached_per_window
 def latency_outlier(window: Window, member: str) -> LatencyOutlier | None:
-    """Return the response times if the member has been far slower than all others for seconds.
+    """Return the response times if the member has long been far slower than half its peers.
 
     A busy machine or lag of the agent's event loop delays all members alike, and a slow network
     also delays TCP probes, so neither produces an outlier.
@@ -134,14 +134,15 @@ def latency_outlier(window: Window, member: str) -> LatencyOutlier | None:
     if not others:
         return None
     network_seconds = median(connect_times(window, member) or [0.0])
-    threshold = max(OUTLIER_FACTOR * max(*others, network_seconds), OUTLIER_MIN_RESPONSE_SECONDS)
+    usual = median_low(others)  # a second member may lack CPU too
+    threshold = max(OUTLIER_FACTOR * max(usual, network_seconds), OUTLIER_MIN_RESPONSE_SECONDS)
     slow = [sample.at for sample in samples if sample.value > threshold]
     if seconds <= threshold or len(slow) < OUTLIER_MIN_RESPONSES:
         return None
     lasting = slow[-1] - slow[0] >= OUTLIER_MIN_DURATION_SECONDS
     current = window.now - slow[-1] < RESPONSE_LOOKBACK_SECONDS
     slow_ratio = sum(took > threshold for took in latest) / len(latest)
-    return LatencyOutlier(seconds, max(others), slow_ratio) if lasting and current else None
+    return LatencyOutlier(seconds, usual, slow_ratio) if lasting and current else None
 
 
 @cached_per_window
@@ -164,11 +165,12 @@ def is_cpu_starved(window: Window, member: str) -> bool:
         return False
     if is_mild(window, member, own) and _has_other_load(window, member):
         return False
-    return all(
+    faster = sum(
         peer.slow_ratio < SLOW_RESPONSE_RATIO / 2
         and own.raftvars > SLOWER_THAN_PEERS_FACTOR * peer.raftvars
         for peer in others
     )
+    return faster >= (len(others) if is_mild(window, member, own) else len(others) / 2)
 
 
 def may_respond_slowly(window: Window, member: str) -> bool:

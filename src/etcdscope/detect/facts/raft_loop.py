@@ -72,7 +72,8 @@ def blocked_raft_loop(
     unchanged = [p for p in points if p.at > counted_after]
     if not _polls_span(window, unchanged, min_seconds):
         return None
-    since = unchanged[0].at
+    if (since := _without_fsync_since(window, member, unchanged[0].at)) is None:
+        return None
     # A disk may hang while it is idle. In that case the time counts from the next entry.
     ahead = [p for p in window.samples(member, RAFT_COMMIT) if p.at >= since and p.value > applied]
     waiting = ahead[-1].value - applied if _polls_span(window, ahead, min_seconds) else 0.0
@@ -81,7 +82,7 @@ def blocked_raft_loop(
     overdue = waiting or raft_leader or _missed_election_timeout(window, member)
     if not (overdue or _ignores_heartbeats(window, member, since)):
         return None
-    if _has_other_explanation(window, member, since) or not _fsyncs_stopped(window, member, since):
+    if _has_other_explanation(window, member, since):
         return None
     was_leader = window.string(member, LEADER, within=60.0) == member
     return BlockedRaftLoop(since, applied, waiting, raft_leader, was_leader)
@@ -207,11 +208,17 @@ def _missed_election_timeout(window: Window, member: str) -> bool:
     return stale_seconds > overdue
 
 
-def _fsyncs_stopped(window: Window, member: str, since: float) -> bool:
-    """Return whether no fsync has completed; True if metrics have not been read twice since."""
+def _without_fsync_since(window: Window, member: str, since: float) -> float | None:
+    """Return since when no fsync has completed, as far as scrapes show. None if they go on.
+
+    A member whose entries are not committed yet may complete some after the last that it applied.
+    """
     counts = [
-        p.value.count
+        (p.at, p.value.count)
         for p in window.points(member, WAL_FSYNC)
         if p.at > since + 0.2 and isinstance(p.value, Histogram)
     ]
-    return len(set(counts)) <= 1
+    same = [at for at, count in counts if count == counts[-1][1]]
+    if len(same) == len(counts):
+        return since
+    return same[0] if same[-1] - same[0] >= 2 * RAFT_HANG_SECONDS else None

@@ -73,6 +73,12 @@ STANDS = raft([10, 11, *[12] * 6], [10, 11, 13, 15, 17, 19, 21, 23])
             [("m2", "warning")],
             id="no fsync came back",
         ),
+        pytest.param(
+            raft([11, *[12] * 15], [*range(12, 28)])
+            | {WAL_FSYNC: ago((6, counted(ms2=5)), (5, counted(ms2=6)), (1, counted(ms2=6)))},
+            [("m2", "warning")],
+            id="it hung some time after the last entry that it applied",
+        ),
     ],
 )
 def test_disk_hangs_when_raft_stands_still(m2: Signals, said: list[tuple[str, str]]) -> None:

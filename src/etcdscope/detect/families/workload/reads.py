@@ -145,8 +145,8 @@ def list_storm(window: Window, limits: Limits) -> Iterator[Finding]:
              list instead of watching. Info, unless requests have become slow.
     Not:     a backup or many watchers; snapshots and watch events are left out, and so is what
              this agent reads.
-    Next:    etcdscope does not see which client it is, nor the prefix. Many small reads make the
-             lists look smaller.
+    Next:    Only an API server can say which client it is. Many small reads make the lists look
+             smaller.
     """
     for member in window.evaluable_members:
         view = observed(window, member)
