@@ -8,10 +8,24 @@ from etcdscope.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Traffic
 HEARTBEAT_BYTES = 470
 
 
-def scrapes(members, times, *, lost="", closed="", seed=0, sizes=None, period=None, lost_at=-inf):
+def scrapes(
+    members,
+    times,
+    *,
+    lost="",
+    closed="",
+    stalled="",
+    posts="",
+    seed=0,
+    sizes=None,
+    period=None,
+    lost_at=-inf,
+):
     """Members are letters, and "a" leads. "bc" in ``lost``: what b sends does not reach c.
 
     In ``closed``, b has no stream to c, and does not even send.
+    In ``stalled``, only the stream with Raft's messages is lost. In ``posts``, both streams are,
+    and the messages arrive as POST requests.
     """
     random, period = Random(seed), period or SHORTEST_PERIOD_SECONDS
     spread = random.choice((0.01, period))  # members that start together beat together
@@ -19,8 +33,9 @@ def scrapes(members, times, *, lost="", closed="", seed=0, sizes=None, period=No
     streams = [a + b for a in members for b in members if a != b]
     phases = {stream: [start + random.uniform(0, spread) for _ in "12"] for stream in streams}
 
-    def beats(stream, at):
-        counts = (floor((100 + at - phase) / period) for phase in phases[stream])
+    def beats(stream, at, second_at=None):
+        ends = zip((at, second_at or at), phases[stream], strict=True)
+        counts = (floor((100 + end - phase) / period) for end, phase in ends)
         return 0 if stream in closed.split() else sum(counts)
 
     def messages(stream, at):
@@ -28,14 +43,24 @@ def scrapes(members, times, *, lost="", closed="", seed=0, sizes=None, period=No
 
     def counters(member, at):
         size, peers = (sizes or {}).get(member, 30), members.replace(member, "")
-        until = {p: min(at, max(lost_at, -1)) if p + member in lost.split() else at for p in peers}
+        silent = (*lost.split(), *stalled.split(), *posts.split())
+        until = {p: min(at, max(lost_at, -1)) if p + member in silent else at for p in peers}
         keepalives = sum(
-            beats(p + member, until[p] - random.uniform(0, 0.1) * (until[p] == at)) for p in peers
+            beats(
+                p + member,
+                until[p] - random.uniform(0, 0.1) * (until[p] == at),
+                at * (p + member in stalled.split()),
+            )
+            for p in peers
         )
         return Traffic(
             at,
             size * keepalives,
-            {p: messages(p + member, until[p]) for p in peers if "a" in p + member},
+            {
+                p: messages(p + member, at if p + member in posts.split() else until[p])
+                for p in peers
+                if "a" in p + member
+            },
             {p: size * beats(member + p, at) + messages(member + p, at) for p in peers},
             frozenset(p for p in peers if member + p in closed.split()),
             pair_bytes=2 * size,

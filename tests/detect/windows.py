@@ -8,6 +8,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding
 from etcdscope.model.reading import Failure, Histogram, TargetHealth, Value
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
@@ -19,6 +20,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.status import Absence, MemberStatus, TimeAway
 from etcdscope.model.timeseries.series import Columns, Point, Series
 from etcdscope.model.timeseries.window import Window
 
@@ -103,6 +105,17 @@ def window(
         members=listed,
         endpoints={url: m.id for m in listed for url in m.client_urls},
     )
+
+
+def after_absence(seen: Window, member: str, absence: Absence) -> Window:
+    """Return the window with the status that the evaluation before it has left for a member."""
+    before = MemberStatus(at=NOW - 0.5, responds=True, absence=absence)
+    return replace(seen, statuses={**seen.statuses, member: before})
+
+
+def was_away(seen: Window, member: str, since: float, until: float) -> Window:
+    """Return the window after the member did not respond between these ages."""
+    return after_absence(seen, member, Absence(TimeAway(NOW - since, NOW - until)))
 
 
 def look(

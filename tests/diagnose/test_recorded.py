@@ -5,6 +5,7 @@ little idle CPU. They are cut to the moments and sources that matter.
 """
 
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -35,6 +36,7 @@ PAGES = {
     "disk-hangs-during-an-election": ["disk-hung", "link-one-way", "disk-hung"],
     "disk-stalls-on-a-busy-host": ["disk-hung"],
     "errors-after-an-alarm": ["alarm-corrupt"],
+    "firewall-blocks-peer-ports": ["link-one-way", "link-one-way"],
     "follower-still-names-the-dead-leader": ["member-down"],
     "followers-are-cut-beside-other-faults": ["link-one-way", "member-down", "link-one-way"],
     "forced-member-serves-alone": ["quorum-lost forced-single-voter"],
@@ -53,6 +55,7 @@ PAGES = {
     "late-agent-and-a-silent-host": ["member-down"],
     "late-agent-and-a-throttled-member": ["member-isolated", "cpu-starved"],
     "leader-leaves-its-slow-disk": ["wal-fsync-slow"],
+    "learner-has-a-wrong-peer-port": ["advertised-url-unreachable"],
     "learner-joins-and-dies": ["member-down"],
     "learner-starts-late": [],
     "link-is-cut-while-a-disk-fills": ["link-one-way", "disk-full"],
@@ -153,6 +156,18 @@ def test_a_frozen_voter_does_not_count_for_the_bytes_that_were_on_their_way():
             margins.add(replayer.state.verdict.margin)
 
     assert margins == {0}
+
+
+@pytest.mark.replay
+def test_a_blocked_peer_port_is_named_and_the_steps_test_that_port():
+    replayer, tested = Replayer({}), {}
+    for evaluation in open_recording(RECORDED / "firewall-blocks-peer-ports.recording"):
+        for event in replayer.evaluate(evaluation):
+            if (one := event.incident) and one.severity > Severity.INFO:
+                tested[one.names.get(one.subject.name)] = one.runbook[0].run
+
+    hosts = {m.name: urlsplit(m.peer_urls[0]).hostname for m in replayer.state.window.members}
+    assert tested == {name: f"nc -vz {hosts[name]} 2380" for name in ("host-1", "host-5")}
 
 
 @pytest.mark.replay

@@ -43,6 +43,12 @@ CASES = [
         id="two links, of which the counters cannot tell which",
     ),
     pytest.param(
+        "bcde",
+        {"lost": "cb cd ce", "posts": "ca"},
+        FollowerLinks(suspect=links("bc cd ce")),
+        id="a blocked peer port",
+    ),
+    pytest.param(
         "bcd",
         {"others": "ae", "lost": "ea eb ec ed ae be ce de"},
         FollowerLinks(),

@@ -8,7 +8,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.apiserver_storage import awaits_members
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.logins import seconds_without_login
 from etcdscope.detect.facts.nodes import apiservers
 from etcdscope.detect.facts.replication import count_lag_episodes, replication_lag
@@ -18,7 +18,7 @@ from etcdscope.detect.status.cluster import no_member_serves, voters_agree
 from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import PLANNED, status
 from etcdscope.detect.status.voters import voters
-from etcdscope.diagnose.causes import DISTURBING, NETWORK, SYMPTOMS
+from etcdscope.diagnose.causes import DISTURBING, LOSSY, NETWORK, SYMPTOMS
 from etcdscope.diagnose.sentence import HEALTHY
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import MemberList
@@ -108,7 +108,8 @@ def symptom_timeout(state: State, observe: float) -> float | None:
         return SYMPTOM_TIMEOUT
     timeout = _unexplained_timeout(state) if observe >= LOOK_SECONDS else None
     if link_in_doubt(state):
-        return max(timeout or 0.0, LINK_TIMEOUT)
+        has_stalled = any(one.delays for one in network(window).directions.values())
+        return max(timeout or 0.0, UNSERVED_TIMEOUT if has_stalled else LINK_TIMEOUT)
     if timeout or needing_attention(state.incidents):
         return timeout
     is_slow = any(
@@ -119,16 +120,22 @@ def symptom_timeout(state: State, observe: float) -> float | None:
 
 
 def link_in_doubt(state: State) -> bool:
-    """Return whether keepalives or messages are missing, and no incident says on which link."""
+    """Return whether keepalives or messages are missing, and no incident says where and why.
+
+    A link on which something still arrives may be lossy, although it has been called cut.
+    """
     links = network(state.window)
-    subjects = [one.subject for one in state.incidents if one.cause in NETWORK]
-    troubled = (
+    troubled = {
         link_of(*direction)
         for direction, one in links.directions.items()
         if one.is_silent or one.delays
-    )
-    unnamed = (link for link in troubled if not any(_is_about(one, link) for one in subjects))
-    return bool(links.short_of_peers or links.blame.candidates) or any(unnamed)
+    }
+
+    def is_named(link: Link) -> bool:
+        causes = NETWORK if links.blame.cuts(link) else LOSSY
+        return any(one.cause in causes and _is_about(one.subject, link) for one in state.incidents)
+
+    return bool(links.short_of_peers or links.blame.candidates) or not all(map(is_named, troubled))
 
 
 def _is_about(subject: Subject, link: Link) -> bool:
@@ -151,7 +158,10 @@ def _is_explained(state: State, member: str) -> bool:
     window, one = state.window, status(state.window, member)
     if one.condition in PLANNED or _pauses(state, member):
         return one.condition in PLANNED
-    suffers = one.condition is Condition.SERVING and not _stalls_alone(window, member)
+    follows = (
+        one.condition is Condition.SERVING and leader_reported_by(window, leader(window)) != ""
+    )
+    suffers = follows and not _stalls_alone(window, member)
     concerned = (member, leader(window)) if suffers else (member,)
     return any(
         incident.cause in DISTURBING - SYMPTOMS
@@ -168,9 +178,9 @@ def _pauses(state: State, member: str) -> bool:
 
 
 def _stalls(window: Window, member: str) -> bool:
+    """Return whether reads through the member were delayed repeatedly, or it has fallen behind."""
     if window.through_pod(member) and _waits_for_disk(window, member):
         return True
-    """Return whether reads through the member were delayed repeatedly, or it has fallen behind."""
     way = min(window.numbers(member, SERIALIZABLE_SECONDS, over=inf), default=0.0)
     reads = window.numbers(member, LINEARIZABLE_SECONDS, over=SYMPTOM_TIMEOUT)
     delayed = sum(seconds > way + _DELAYED_READ_SECONDS for seconds in reads)

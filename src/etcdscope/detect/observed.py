@@ -6,7 +6,6 @@ agent's own lag, or the time that a member needs to catch up.
 
 from etcdscope.detect.facts.agent_lag import timing_error
 from etcdscope.detect.facts.liveness import host_is_silent, silence_duration
-from etcdscope.detect.facts.recovery import is_catching_up
 from etcdscope.detect.status.members import status
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import MemberStatus
@@ -24,7 +23,7 @@ class ObservedMember(Measurements, frozen=True, gc=False):
     @property
     def is_catching_up(self) -> bool:
         """Return whether it is back, and may be slow, behind or leaderless for that reason."""
-        return self.status.responds and is_catching_up(self.window, self.id)
+        return self.status.absence.catches_up
 
     @property
     def is_settled(self) -> bool:

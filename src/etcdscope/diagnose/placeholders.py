@@ -21,6 +21,7 @@ from etcdscope.model.values.kubernetes import UNREADABLE_RESOURCE, Leases
 
 Values = Mapping[str, str]
 _ADDRESS = regex(r"endpoint$|client_|peer_")
+_OF_FAR_END = ("member", "peer_host", "peer_port")
 
 
 class ShellText(str):
@@ -136,6 +137,8 @@ def subject_values(subject: Subject, known: Mapping[str, Mapping[str, str]]) -> 
     if not known.get(subject.name) and subject.kind in ("member", "link", "endpoint"):
         # Commands about one member must not get the addresses of another.
         values = PlaceholderMap({n: v for n, v in values.items() if not _ADDRESS.match(n)})
+    far_end = known.get(subject.to or subject.name, {})  # of a link, or the member itself
+    values.update({f"far_{name}": far_end[name] for name in _OF_FAR_END if name in far_end})
     if subject.kind == "endpoint":
         values.update(_non_empty(**_url_values("client", subject.name)))
     if name := _PLACEHOLDER_BY_KIND.get(subject.kind):

@@ -11,7 +11,6 @@ from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.recovery import recovering_members
 from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.scrape_catalog import scrape_detectors
@@ -19,8 +18,9 @@ from etcdscope.detect.service.record import advanced_record
 from etcdscope.detect.status.cluster import failing_voters
 from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import statuses
+from etcdscope.detect.status.recovery import recovering_members
 from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
-from etcdscope.diagnose.causes import LOSSY
+from etcdscope.diagnose.causes import LOSSY, OUTAGE
 from etcdscope.diagnose.closures import close_incidents, updated_closures, without_closed
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.endings import with_endings
@@ -268,7 +268,8 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
     current = verdict(window, new.incidents, state.limits)
     since = min(state.unexplained_since, now) if _is_unexplained(new, current, catalog) else inf
     new = replace(new, verdict=current, unexplained_since=since)
-    if _should_report(new, window, current):
+    has_returned = _has_outage(state) and not _has_outage(new)  # the headline no longer holds
+    if has_returned or _should_report(new, window, current):
         new = replace(new, reported=current)
         events.append(
             Event(EventKind.VERDICT, now, context.cluster, verdict=current, names=context.names)
@@ -303,6 +304,10 @@ def _is_unexplained(state: State, current: Verdict, catalog: Mapping[str, Detect
         return False
     reduced = current.margin is not None and current.margin < tolerance(current.voters)
     return reduced or current.level in (Level.WARNING, Level.CRITICAL)
+
+
+def _has_outage(state: State) -> bool:
+    return any(one.cause in OUTAGE and not one.recovering for one in state.incidents)
 
 
 def _should_report(state: State, window: Window, current: Verdict) -> bool:

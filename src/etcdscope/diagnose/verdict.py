@@ -21,6 +21,7 @@ from etcdscope.detect.facts.unknown import rejected_login
 from etcdscope.detect.families.agent.unseen import cluster_unobserved, vital_sign_unknown
 from etcdscope.detect.families.database.space import quota_near
 from etcdscope.detect.status.cluster import no_member_serves, outage_since
+from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import status, statuses
 from etcdscope.detect.status.vitals import vital_signs
 from etcdscope.detect.status.voters import may_be_paused, read_proves_quorum, voters
@@ -178,6 +179,7 @@ def is_unobserved(window: Window, incidents: Sequence[Incident]) -> bool:
 def _margin(window: Window) -> int | None:
     margin = voting(window).margin
     unseen = any(is_out_of_reach(window, member) for member in voters(window).unsure)
+    unseen |= network(window).is_tie(window.now)
     return None if unseen or (margin < 0 and read_proves_quorum(window)) else margin
 
 

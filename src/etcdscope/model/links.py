@@ -9,6 +9,8 @@ from msgspec import Struct, field
 
 Direction = tuple[str, str]  # the ids of the sender and of the receiver
 Link = tuple[str, str]  # the ids of two members, in sorted order
+# A tie usually ends within seconds, when a member asks for votes or all have been scraped.
+MIN_TIE_SECONDS = 15.0
 
 
 def link_of(one: str, other: str) -> Link:
@@ -39,6 +41,7 @@ class LinkSign(Enum):
     MESSAGES_ARRIVE = "Raft messages from {sender} reach {receiver}"
     KEEPALIVES_ARRIVE = "keepalives from {sender} reach {receiver}"
     ARRIVES_LATE = "messages from {sender} reach {receiver} in late bursts"
+    ONE_STREAM_STALLS = "messages from {sender} to {receiver} stall on one of two connections"
     MESSAGES_MISSING = "{receiver} receives none of the messages that {sender} sends"
     NOTHING_ARRIVES = "{receiver} receives nothing from {sender}, not even keepalives"
     KEEPALIVES_MISSING = "{receiver} receives no keepalives from {sender}"
@@ -72,16 +75,18 @@ class Blame(Struct, frozen=True):
 
     ``cut_off``: the members that reach none of the largest group. If no group is the largest, all.
     ``links``: the other cut links.
+    ``port_blocked``: the member whose peer port none of the others reaches, if there is one.
     ``candidates``: links of which some are cut. The measurements cannot tell which.
     """
 
     cut_off: frozenset[str] = frozenset()
     links: frozenset[Link] = frozenset()
     candidates: frozenset[Link] = frozenset()
+    port_blocked: str = ""
 
     def cuts(self, link: Link) -> bool:
-        """Return whether the link is cut, or leads to a member that is cut off."""
-        return link in self.links or not self.cut_off.isdisjoint(link)
+        """Return whether the link is cut, or leads to a member that is cut off or blocked."""
+        return link in self.links or self.port_blocked in link or not self.cut_off.isdisjoint(link)
 
 
 class LinkStatuses(Struct, frozen=True):
@@ -91,6 +96,7 @@ class LinkStatuses(Struct, frozen=True):
     ``has_usual_period``: the keepalives were seen to have etcd's default period.
     ``short_of_peers``: the members that get too few keepalives, for a reason not yet known.
     ``in_doubt_since``: since when the blame has had candidates.
+    ``port_suspected``: the member whose peer port seems to be blocked, and since when.
     """
 
     inputs: tuple[object, ...] = ()
@@ -99,6 +105,7 @@ class LinkStatuses(Struct, frozen=True):
     has_usual_period: bool = False
     short_of_peers: frozenset[str] = frozenset()
     in_doubt_since: float = inf
+    port_suspected: tuple[str, float] = ("", inf)
 
     def direction(self, sender: str, receiver: str) -> DirectionStatus:
         return self.directions.get((sender, receiver), _UNKNOWN)
@@ -106,6 +113,15 @@ class LinkStatuses(Struct, frozen=True):
     def touching(self, member: str) -> list[DirectionStatus]:
         """Return the directions from and to a member."""
         return [one for direction, one in self.directions.items() if member in direction]
+
+    def hears_nobody(self, member: str) -> bool:
+        """Return whether not even keepalives reach a member from any peer that responds."""
+        signs = {one.sign for (_, to), one in self.directions.items() if to == member}
+        return bool(signs) and signs <= {LinkSign.NOTHING_ARRIVES, LinkSign.KEEPALIVES_MISSING}
+
+    def is_tie(self, now: float) -> bool:
+        """Return whether some links are cut, and waiting has not shown which."""
+        return now - self.in_doubt_since >= MIN_TIE_SECONDS
 
     @property
     def cut(self) -> frozenset[Link]:

@@ -82,12 +82,28 @@ class TimeAway(Struct, frozen=True):
         return self.until - self.since if self.until > self.since else 0.0
 
 
+class Absence(Struct, frozen=True):
+    """When a member last took no part in the cluster. Times are Unix seconds.
+
+    ``away``: when it last did not respond.
+    ``leaderless_since``: since when it has had no leader. ``leaderless_at``: when that last lasted.
+    ``returned_at``: when it came back as a new member, from a restart, a long pause or a cut.
+    ``catches_up``: it responds, and may be slow, behind or leaderless because it has returned.
+    """
+
+    away: TimeAway = TimeAway()
+    leaderless_since: float = inf
+    leaderless_at: float = -inf
+    returned_at: float = -inf
+    catches_up: bool = False
+
+
 class MemberStatus(Struct, frozen=True, kw_only=True):
     """The status of a member at the time ``at``. Times are Unix seconds.
 
     ``since``: when its condition began. ``seen``: the latest evidence. ``stale``: that evidence is
     too weak to change the condition, which is therefore remembered and not observed.
-    ``responds``: it answers etcdscope, or Prometheus. ``away``: when it last did not.
+    ``responds``: it answers etcdscope, or Prometheus.
     ``unserved_since``: since when it has completed no request.
     ``impaired_since``: since when it has not served well. A new condition does not reset this, nor
     does a pause of a few seconds, but the end of planned work does. ``impaired_at``: when it last
@@ -100,7 +116,7 @@ class MemberStatus(Struct, frozen=True, kw_only=True):
     seen: Sighting = Sighting(Indication.NOT_ASKED)
     stale: bool = False
     responds: bool = False
-    away: TimeAway = TimeAway()
+    absence: Absence = Absence()
     service: Service = Service.UNKNOWN
     unserved_since: float = inf
     impaired_since: float = inf
@@ -109,6 +125,18 @@ class MemberStatus(Struct, frozen=True, kw_only=True):
     @property
     def indication(self) -> Indication:
         return self.seen.indication
+
+    @property
+    def away(self) -> TimeAway:
+        return self.absence.away
+
+    def was_away(self, over: float) -> bool:
+        """Return whether it did not respond at some time in the last seconds."""
+        return self.away.until > self.at - over
+
+    def was_leaderless(self, over: float) -> bool:
+        """Return whether it was away, or without a leader, at some time in the last seconds."""
+        return self.was_away(over) or self.absence.leaderless_at > self.at - over
 
     @property
     def fails_clients(self) -> bool:

@@ -71,12 +71,13 @@ def follower_links(
     scrapes: Mapping[str, Scrapes], period: KeepalivePeriod, followers: frozenset[Link]
 ) -> FollowerLinks:
     """Return the state of these links, by the same rules as the agent's status of the links."""
-    measured = sample(scrapes, flows(scrapes), period).measured()
-    found = blame(measured)
+    samples = sample(scrapes, flows(scrapes), period)
+    measured = samples.measured()
+    found = replace(blame(measured), port_blocked=samples.port_blocked)
     blamed = frozenset(filter(found.cuts, followers))
     cut = frozenset(link for link in blamed if measured.working.isdisjoint(both_ways(link)))
     suspect = (found.candidates & followers) | (blamed - cut)
-    is_blamed = bool(found.links or found.cut_off or found.candidates)
+    is_blamed = bool(found.links or found.cut_off or found.candidates or found.port_blocked)
     unknown = {
         link_of(*direction)
         for member in measured.members

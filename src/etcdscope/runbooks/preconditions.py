@@ -213,7 +213,7 @@ def _why_disconnected(
     labels = {voter.id: voter.label for voter in voters}
     return " ".join(
         f"The link between {join_with_and(sorted(labels[one] for one in link))}"
-        f" {'is cut' if link in cluster.links.cut else 'may be cut: heartbeats are missing'}."
+        f" {'is cut' if link in cluster.links.cut else 'may be cut: keepalives are missing'}."
         for link in sorted(cluster.links.broken)
         if labels.keys() >= set(link) and (end is None or end.id in link)
     )

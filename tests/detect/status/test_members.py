@@ -3,9 +3,11 @@
 from math import inf
 
 import pytest
+from tests.detect.families.links.test_cuts import cluster as exchanging
 from tests.detect.windows import NOW, ago, refused, timing_out, window
 
 from etcdscope.detect.status.cluster import no_member_serves
+from etcdscope.detect.status.links import network
 from etcdscope.detect.status.machine import INDICATED, KEPT_DESPITE, next_condition
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.voters import voters
@@ -28,7 +30,6 @@ from etcdscope.model.status import Condition, Indication, MemberStatus, Service
 SERVING = {RAFT_LEAD: ["m1"] * 8, LINEARIZABLE_OK: 1.0}
 LOST_M3 = SERVING | {ACTIVE_PEERS: {"m3": 0.0}}
 HEARS_M3 = SERVING | {PEER_RECEIVED_BYTES: {"m3": ago((2, 100.0), (1, 200.0))}}
-NOTHING_ARRIVES = {PEER_RECEIVED_BYTES: {"0": ago((6, 90.0), (3, 90.0), (0.2, 90.0))}}
 
 
 def port(state):
@@ -86,15 +87,10 @@ def test_the_evidence_decides_condition_service_and_vote(seen, condition, servic
 
 
 def test_without_a_leader_the_member_that_receives_nothing_is_the_one_that_is_cut_off():
-    leaderless = {RAFT_LEAD: [""] * 8}
-    hearing = leaderless | {PEER_RECEIVED_BYTES: {"0": ago((6, 90.0), (0.2, 210.0))}}
-    seen = window({"m1": hearing, "m2": hearing, "m3": leaderless | NOTHING_ARRIVES})
+    seen = exchanging("ac ca bc cb", leaderless="abc")
+    seen = replace(seen, network=network(seen))
 
-    assert [status(seen, m).condition for m in ("m1", "m2", "m3")] == [
-        "leaderless",
-        "leaderless",
-        "isolated",
-    ]
+    assert [status(seen, m).condition for m in "abc"] == ["leaderless", "leaderless", "isolated"]
     assert no_member_serves(seen)
 
 

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.records import replace
 
 KEEPALIVE_SENDER_ID: Final = "0"
 # The period is a third of --raft-read-timeout, which is at least 5 s.
@@ -26,6 +27,8 @@ MISSED_KEEPALIVES: Final = 2
 PERIODS_PER_PEER: Final = 3
 # So many scrapes show the pauses of a longer period.
 PACE_SCRAPES: Final = 12
+# At one scrape a second, a missing peer shows between some two of so many.
+LATEST_SCRAPES: Final = 6
 # A message that was sent before a scrape arrives a moment later.
 IN_FLIGHT_SECONDS: Final = 0.05
 # The members are scraped together, within this time of each other.
@@ -145,12 +148,22 @@ def peers_heard(scrapes: Scrapes, peers: int, period: KeepalivePeriod, jitter: f
     return heard
 
 
+def one_stream_stalls(scrapes: Scrapes, peers: int, period: KeepalivePeriod) -> bool:
+    """Return whether a member has received keepalives on an odd number of streams.
+
+    A cut silences both streams of a peer, whereas loss stalls each connection on its own.
+    """
+    by_stream = [replace(one, pair_bytes=one.pair_bytes / 2) for one in scrapes]
+    heard = peers_heard(by_stream, 2 * peers, period, JITTER_SECONDS) if scrapes else None
+    return heard is not None and heard.at_least == heard.at_most and heard.at_least % 2 == 1
+
+
 def may_miss_keepalives(scrapes: Scrapes, peers: int, period: KeepalivePeriod) -> bool:
-    """Return whether one of the latest keepalives has not arrived."""
-    for first in reversed(scrapes[:-1]):
-        if due := period.beats(first, scrapes[-1])[0]:
-            return _pairs(first, scrapes[-1]) < due * peers
-    return False
+    """Return whether a keepalive that was due between two of the latest scrapes has not arrived."""
+    return any(
+        _pairs(first, last) < period.beats(first, last)[0] * peers
+        for first, last in combinations(scrapes[-LATEST_SCRAPES:], 2)
+    )
 
 
 def backlogs(scrapes: Scrapes, period: KeepalivePeriod) -> list[float]:

@@ -1,4 +1,4 @@
-"""Traffic on a link between two members, and which direction is cut.
+"""What replication and TCP show of a link between the leader and a follower.
 
 Measured on etcd 3.5.30 with three members and sixty puts a second:
 
@@ -9,25 +9,17 @@ Measured on etcd 3.5.30 with three members and sixty puts a second:
   match index on the leader stands still for ten seconds, until it sends replies as POST requests.
 """
 
-from itertools import takewhile
-
-from msgspec import Struct
-
-from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.replication import (
-    LAG_EPISODE_LOOKBACK_SECONDS,
     count_lag_episodes,
 )
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
-    PEER_RECEIVED_BYTES,
     PROGRESS_MATCH,
     RAFT_COMMIT,
     TCP_RETRANSMITTED,
     TCP_SENT,
 )
 from etcdscope.model.timeseries.measurements import Measurements, Unknown
-from etcdscope.model.timeseries.series import Series
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A reply may be in flight, so one unacknowledged entry does not indicate loss. Two may.
@@ -54,57 +46,10 @@ MIN_RETRANSMITTED_SEGMENTS = 10.0
 # TCP backs off on a cut link, where a follower retransmitted up to 10 segments in 6 s. On a lossy
 # link it retransmitted 18 to 52, which client traffic may dilute to 1.5 % of all segments.
 CUT_LINK_MAX_SEGMENTS = 15.0
-# The fault is on one follower's link if its retransmit ratio is this multiple of the others'.
-RETRANSMIT_OUTLIER_FACTOR = 3.0
 # Without packet loss, hosts retransmitted up to 0.3 % of their segments, even with frozen
 # processes, starved CPUs, full disks and thousands of watches. A follower with 25 % loss
 # retransmitted 4 to 18 %.
 CLEAN_RETRANSMIT_RATIO = 0.005
-
-
-class LinkSilence(Struct, frozen=True):
-    """Seconds since the last message in each direction."""
-
-    to_leader: float
-    to_member: float
-
-
-def link_silence(window: Window, leader_id: str, member: str) -> LinkSilence:
-    """Return for how long each direction has been silent; 0 if not known."""
-    commits = window.points(member, RAFT_COMMIT)
-    matches = window.points(leader_id, PROGRESS_MATCH, member)
-    writes = window.points(leader_id, PROGRESS_MATCH, leader_id)
-    leader_received = window.points(leader_id, PEER_RECEIVED_BYTES, member)
-    member_received = window.points(member, PEER_RECEIVED_BYTES, leader_id)
-    return LinkSilence(
-        _seconds_unchanged(window.now, writes, matches, leader_received),
-        _seconds_unchanged(window.now, writes, commits, member_received),
-    )
-
-
-def _seconds_unchanged(now: float, writes: Series, index: Series, received: Series) -> float:
-    """Return for how many seconds neither the index nor the byte counter has changed.
-
-    An unchanged index counts only while the leader is writing.
-    """
-    changed_at = [_last_change_at(series) for series in (index, received)]
-    known = [at for at in changed_at if at is not None]
-    if not known:
-        return 0.0
-    since = max(known)
-    later_writes = [*takewhile(lambda p: p.at > since, reversed(writes))]
-    heartbeats = [*takewhile(lambda p: p.at > since, reversed(received))]
-    leader_wrote = bool(later_writes) and later_writes[-1].value != later_writes[0].value
-    return now - since if leader_wrote or len(heartbeats) > 1 else 0.0
-
-
-def _last_change_at(points: Series) -> float | None:
-    """Return when the newest value was first seen; None with fewer than two points."""
-    if len(points) < 2:
-        return None
-    newest = points[-1].value
-    same = takewhile(lambda p: p.value == newest, reversed(points))
-    return min(p.at for p in same)
 
 
 def has_unacknowledged_entries(window: Window, leader_id: str, member: str) -> bool:
@@ -139,22 +84,6 @@ def retransmit_share(window: Window, members: tuple[str, ...], over: float = 6.0
         if sent and retransmitted and retransmitted >= MIN_RETRANSMITTED_SEGMENTS:
             shares.append(retransmitted / sent)
     return max(shares, default=0.0)
-
-
-@cached_per_window
-def is_retransmit_outlier(window: Window, leader_id: str, member: str) -> bool:
-    """Return whether the member's host retransmits much more than the other followers' hosts.
-
-    A recent outage is excluded, because a cut of a few seconds also causes retransmits and one
-    episode of lag.
-    """
-    others = tuple(m.id for m in window.voters if m.id not in (leader_id, member))
-    own = retransmit_share(window, (member,))
-    return (
-        own >= LOSSY_RETRANSMIT_RATIO
-        and own > RETRANSMIT_OUTLIER_FACTOR * retransmit_share(window, others)
-        and not was_unresponsive(window, member, over=LAG_EPISODE_LOOKBACK_SECONDS, leaderless=True)
-    )
 
 
 def tcp_is_clean(window: Window, members: tuple[str, ...]) -> bool:

@@ -23,22 +23,18 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     RAFT_TERM,
 )
-from etcdscope.model.timeseries.measurements import Growth, Measurements
+from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 
 # Two scrapes closer together than this cannot show that heartbeats stopped.
 MIN_HEARTBEAT_GAP_SECONDS = 0.8
 # A peer that has received nothing for this long no longer hears the member.
 CEASED_SECONDS = 3.0
-# The normal scrape interval plus a margin.
-MAX_SCRAPE_GAP_SECONDS = 6.5
 # A message that was sent before a poll arrives a moment later.
 IN_FLIGHT_SECONDS = 0.05
 # TCP retries after 0.2 s, 0.4 s and so on, so even with a third of all packets lost, some data
 # arrives within seconds. A longer silence means that the link was cut.
 LINK_CUT_SECONDS = 8.0
-# Every stream from a peer carries a keepalive each 1.7 s.
-TWO_KEEPALIVES_SECONDS = 3.8
 
 
 class PeerReachability(Struct, frozen=True):
@@ -172,22 +168,6 @@ def received_growth(window: Window, peer: str, member: str, since: float) -> flo
     """Return how many bytes the peer received from the member after ``since``, if known."""
     steps = Measurements(window, peer).steps(PEER_RECEIVED_BYTES, member, over=window.now - since)
     return sum(step.increase for step in steps) if steps else None
-
-
-def receives_nothing(window: Window, member: str) -> bool:
-    """Return whether no byte has arrived from any peer for seconds, not even a keepalive.
-
-    That shows a cut also in a cluster without a leader, because keepalives do not depend on Raft.
-    """
-    counters = Measurements(window, member)
-    growths = [
-        counters.growth(PEER_RECEIVED_BYTES, peer, over=MAX_SCRAPE_GAP_SECONDS)
-        for peer in window.keys(member, PEER_RECEIVED_BYTES)
-    ]
-    return bool(growths) and all(
-        isinstance(one, Growth) and one.increase == 0 and one.seconds >= TWO_KEEPALIVES_SECONDS
-        for one in growths
-    )
 
 
 def peer_evidence(

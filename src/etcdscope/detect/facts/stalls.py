@@ -4,9 +4,9 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.disk import DISK_LOOKBACK_SECONDS, MIN_FSYNC_SAMPLES, SLOW_FSYNC_SECONDS
-from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import WAL_FSYNC
+from etcdscope.model.status import MemberStatus
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
 
@@ -35,9 +35,10 @@ def repeated_stalls(window: Window, member: str, min_seconds: float) -> list[Sta
     scraped_at = window.columns(member, WAL_FSYNC).newest.at
     if len(stalls) < 2 or stalls[-1].at < scraped_at - FRESH_SECONDS:
         return []
-    if is_cpu_starved(window, member) or was_unresponsive(
-        window, member, over=DISK_LOOKBACK_SECONDS + FRESH_SECONDS
-    ):
+    has_paused = window.statuses.get(member, MemberStatus()).was_away(
+        DISK_LOOKBACK_SECONDS + FRESH_SECONDS
+    )
+    if has_paused or is_cpu_starved(window, member):
         return []
     others = (_stalls(window, m.id, min_seconds) for m in window.members if m.id != member)
     return stalls if all(2 * len(peer_stalls) < len(stalls) for peer_stalls in others) else []

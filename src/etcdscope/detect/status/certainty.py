@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
+from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.links import loses_packets
 from etcdscope.detect.status.delays import separate
@@ -27,7 +28,9 @@ ONE_DIRECTION_SECONDS: Final = 4.0
 Directions = Mapping[Direction, DirectionStatus]
 
 
-def certain_cuts(window: Window, found: Blame, directions: Directions) -> Blame:
+def certain_cuts(
+    window: Window, found: Blame, directions: Directions, port_suspected: tuple[str, float]
+) -> Blame:
     """Leave out what is silent for another reason: loss, a recent fault, or a member's silence.
 
     A link that was blamed stays so while it is cut, even if a tie has arisen since.
@@ -42,7 +45,18 @@ def certain_cuts(window: Window, found: Blame, directions: Directions) -> Blame:
     links = kept | {link for link in found.links & cut if _is_certain(window, link, directions)}
     candidates = {one for one in found.candidates & judged if not _works_one_way(one, directions)}
     is_tie = candidates.isdisjoint(links)
-    return Blame(cut_off, frozenset(links), frozenset(candidates if is_tie else ()))
+    suspect, since = port_suspected
+    is_blamed = suspect == before.port_blocked or any(suspect in link for link in links)
+    blocked = suspect if is_blamed or _is_port_blocked(window, suspect, since, directions) else ""
+    return Blame(cut_off, frozenset(links), frozenset(candidates if is_tie else ()), blocked)
+
+
+def _is_port_blocked(window: Window, member: str, since: float, directions: Directions) -> bool:
+    """A member that lacks CPU, or whose links lose packets or reconnect, is missed by all too."""
+    own = [one for direction, one in directions.items() if member in direction]
+    is_excused = any(one.delays or one.awaits_retry or one.state is LinkState.LOSSY for one in own)
+    has_lasted = window.now - since >= MIN_CUT_SECONDS
+    return bool(own) and has_lasted and not is_excused and not is_cpu_starved(window, member)
 
 
 def _is_certain(window: Window, link: Link, directions: Directions) -> bool:

@@ -33,9 +33,7 @@ from etcdscope.detect.facts.reachability import (
     keeps_quorum,
     not_following,
     peer_reachability,
-    receives_nothing,
 )
-from etcdscope.detect.facts.recovery import is_catching_up
 from etcdscope.detect.facts.replication import needs_snapshot
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, may_be_draining
 from etcdscope.detect.facts.sources import rejects_polls
@@ -97,13 +95,13 @@ def _of_responding(window: Window, member: str) -> Indication:
     leader_id = leader(window)
     off = _off_leader(window, member, leader_id) if leader_id not in ("", member) else None
     if off is not Indication.NOT_FOLLOWING and leader_reported_by(window, member) == "":
-        is_alone = others_responding(window, member) and receives_nothing(window, member)
+        is_alone = window.network.hears_nobody(member)
         return Indication.HEARS_NOBODY if is_alone else off or Indication.NO_LEADER
     if off:
         return off
     if needs_snapshot(window, leader_id, member):
         return Indication.NEEDS_SNAPSHOT
-    return Indication.HAS_RETURNED if is_catching_up(window, member) else Indication.FOLLOWS
+    return Indication.FOLLOWS
 
 
 def _off_leader(window: Window, member: str, leader_id: str) -> Indication | None:

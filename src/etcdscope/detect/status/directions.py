@@ -17,6 +17,7 @@ from etcdscope.detect.facts.arrivals import (
     KeepalivePeriod,
     Scrapes,
     flow,
+    one_stream_stalls,
     peers_heard,
 )
 from etcdscope.detect.status.blame import LinkEvidence
@@ -55,6 +56,7 @@ class LinkSamples(Struct, frozen=True):
 
     ``counted_since``: for each member whose number of peers is certain, since when it has been so.
     ``are_current``: each member with scrapes has had one since the latest fault began.
+    ``port_blocked``: as in ``Blame``. Its keepalives are left out of the counts.
     """
 
     members: frozenset[str]
@@ -62,6 +64,7 @@ class LinkSamples(Struct, frozen=True):
     unheard: Mapping[str, tuple[int, int]]
     counted_since: Mapping[str, float]
     are_current: bool
+    port_blocked: str = ""
 
     def is_counted(self, member: str) -> bool:
         least, most = self.unheard.get(member, (0, 0))
@@ -70,11 +73,14 @@ class LinkSamples(Struct, frozen=True):
     def measured(self, also_silent: Collection[Direction] = ()) -> LinkEvidence:
         """``also_silent``: directions without a sample that other evidence shows to be silent."""
         silent = {direction for direction, one in self.by_direction.items() if one.is_silent}
+        also_silent = [one for one in also_silent if one[0] != self.port_blocked]
         unheard = {}
         for member, (least, most) in self.unheard.items():
             known = sum(receiver == member for _, receiver in also_silent)
             unheard[member] = max(least - known, 0), max(most - known, 0)
         working = frozenset(self.by_direction.keys() - silent)
+        explained = {(self.port_blocked, peer) for peer in self.members if self.port_blocked}
+        working |= explained - silent
         return LinkEvidence(self.members, working, frozenset({*silent, *also_silent}), unheard)
 
 
@@ -105,12 +111,16 @@ class Circumstances(Struct, frozen=True, kw_only=True):
     ``changed_at``: when a member last went or returned. Earlier keepalives prove nothing now.
     ``overdue``: the directions that Raft shows to be silent, and since when.
     ``was_silent``: those that were silent before. Only a Raft message ends that, if one is due.
+    ``was_cut``: those that are blamed, or whose streams may reconnect one by one after a fault.
+    ``port_blocked``: the member whose peer port seemed to be blocked before.
     ``is_unsteady``: some link has just delivered late, so any keepalive may be late.
     """
 
     changed_at: float = -inf
     overdue: Mapping[Direction, float] = {}
     was_silent: frozenset[Direction] = frozenset()
+    was_cut: frozenset[Direction] = frozenset()
+    port_blocked: str = ""
     is_unsteady: bool = False
 
 
@@ -134,7 +144,11 @@ def sample(
     heard = _heard(scrapes, period, changed_at, is_unsteady=known.is_unsteady)
     peers = len(scrapes) - 1
     for (sender, receiver), since in missing.items():
-        # One of a peer's two streams may stall, while the other goes on.
+        is_new = (sender, receiver) not in known.was_cut and (receiver, sender) not in missing
+        later = [one for one in scrapes[receiver] if one.at >= changed_at]
+        if is_new and one_stream_stalls(later, peers, period):
+            found[sender, receiver] = LinkSample(LinkSign.ONE_STREAM_STALLS, since)
+            continue
         count = heard.get(receiver, Heard(0, peers, since))
         others = peers - sum(to == receiver for _, to in missing)
         if (sender, receiver) in known.was_silent or count.at_least < peers:
@@ -144,16 +158,17 @@ def sample(
             found[sender, receiver] = LinkSample(sign, since)
     # A member whose own count is open may be the one that the others miss.
     uncertain = {m for m in scrapes if m not in heard or heard[m].at_least < heard[m].at_most}
+    blocked = _port_blocked(scrapes, found, heard, known.port_blocked)
     unheard = {}
     for member, count in heard.items():
-        if rest := _apply_count(found, member, scrapes.keys() - {member}, count):
+        if rest := _apply_count(found, member, scrapes.keys() - {member, blocked}, count):
             least, most, senders = rest
             unheard[member] = max(least - len(senders & uncertain), 0), most
     counted_since = {member: heard[member].since for member in scrapes.keys() - uncertain}
     are_current = all(
         own[-1].at >= changed_at + MIN_STALL_SECONDS for own in scrapes.values() if own
     )
-    return LinkSamples(frozenset(scrapes), found, unheard, counted_since, are_current)
+    return LinkSamples(frozenset(scrapes), found, unheard, counted_since, are_current, blocked)
 
 
 def given_up(scrapes: Mapping[str, Scrapes], samples: LinkSamples) -> dict[Direction, LinkSample]:
@@ -184,6 +199,43 @@ def _heard(
     jitter = (UNSTEADY_JITTER_SECONDS if is_unsteady else JITTER_SECONDS) + slowest
     peers = len(scrapes) - 1
     return {m: peers_heard(own, peers, period, jitter) for m, own in recent.items() if own}
+
+
+def _port_blocked(
+    scrapes: Mapping[str, Scrapes],
+    found: Mapping[Direction, LinkSample],
+    heard: Mapping[str, Heard],
+    before: str,
+) -> str:
+    """Return the member that hears all its peers, while each of them misses one.
+
+    The receiver opens a stream, so a blocked port silences its own member's keepalives. Its Raft
+    messages may still arrive, as POST requests. Cuts between the others can give the same counts,
+    so one of them must show that nobody else is missing.
+    """
+    peers = len(scrapes) - 1
+
+    def is_silent(sender: str, receiver: str) -> bool:
+        return (sender, receiver) in found and found[sender, receiver].is_silent
+
+    def misses(receiver: str, suspect: str) -> bool:
+        explained = sum(is_silent(sender, receiver) for sender in scrapes.keys() - {suspect})
+        return is_silent(suspect, receiver) or heard[receiver].at_most < peers - explained
+
+    def shows(receiver: str, suspect: str) -> bool:
+        others = scrapes.keys() - {suspect, receiver}
+        is_lost = is_silent(suspect, receiver) or suspect in scrapes[receiver][-1].inactive
+        return is_lost or all((other, receiver) in found for other in others)
+
+    is_still_missed = all(heard[m].at_least < peers for m in heard.keys() - {before})
+    if before in scrapes and is_still_missed and (before not in heard or heard[before].at_most):
+        return before  # unless it is cut off now
+    for suspect in (member for member, count in heard.items() if count.at_least == peers):
+        others = heard.keys() - {suspect}
+        is_missed = len(others) > 1 and all(misses(receiver, suspect) for receiver in others)
+        if is_missed and any(shows(receiver, suspect) for receiver in others):
+            return suspect
+    return ""
 
 
 def _apply_count(

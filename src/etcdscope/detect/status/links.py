@@ -1,7 +1,7 @@
 """Advances the status of each direction of each link. ``step`` keeps the result in the window."""
 
 from collections.abc import Iterator, Mapping
-from itertools import permutations
+from itertools import chain, permutations
 from math import inf
 from typing import Final
 
@@ -80,28 +80,39 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
         changed_at=changed_at,
         overdue=dict(_overdue(window, messages)),
         was_silent=frozenset(d for d, one in before.directions.items() if one.is_silent),
+        was_cut=frozenset(_cut_or_reconnecting(before)),
+        port_blocked=before.port_suspected[0],
         is_unsteady=is_unsteady(late, window.now),
     )
     samples = sample(scrapes, messages, period, known)
     unseen = {**_still_silent(before, samples), **given_up(scrapes, samples)}
     found = blame(samples.measured(unseen)) if samples.are_current else before.blame
     evidence = {**_blamed(found, samples, window.now), **unseen, **samples.by_direction}
-    lossy = lossy_links(late, window.now)
+    stalled = (d for d, one in evidence.items() if one.sign is LinkSign.ONE_STREAM_STALLS)
+    lossy = lossy_links(late, window.now) | {link_of(*d) for d in stalled}
     directions = {
         d: replace(
             next_status(window, d, evidence, is_lossy=link_of(*d) in lossy), delays=late.get(d, ())
         )
         for d in permutations((m for m, one in running.items() if one.responds), 2)
     }
-    cuts = certain_cuts(window, found, directions)
+    suspect, since = before.port_suspected
+    suspected = samples.port_blocked, since if suspect == samples.port_blocked else window.now
+    cuts = certain_cuts(window, found, directions, suspected)
     return LinkStatuses(
         inputs,
         directions,
         cuts,
         has_usual_period=before.has_usual_period or _has_usual_period(scrapes, period),
-        short_of_peers=frozenset(_short_of_peers(scrapes, period, directions)),
+        short_of_peers=frozenset(_short_of_peers(scrapes, period, directions, changed_at)),
         in_doubt_since=min(before.in_doubt_since, window.now) if cuts.candidates else inf,
+        port_suspected=suspected,
     )
+
+
+def _cut_or_reconnecting(before: LinkStatuses) -> Iterator[Direction]:
+    cut = before.cut
+    return (d for d, one in before.directions.items() if one.awaits_retry or link_of(*d) in cut)
 
 
 def _is_gone(one: MemberStatus) -> bool:
@@ -180,12 +191,12 @@ def _blamed(found: Blame, samples: LinkSamples, now: float) -> dict[Direction, L
     """Return the directions that must be the silent ones, given all the counts of keepalives."""
     others = samples.members - found.cut_off
     links = found.links | {link_of(member, other) for member in found.cut_off for other in others}
+    blocked = [(samples.port_blocked, peer) for peer in others if samples.port_blocked]
     return {
         direction: LinkSample(
             LinkSign.KEEPALIVES_MISSING, samples.counted_since.get(direction[1], now)
         )
-        for link in links
-        for direction in both_ways(link)
+        for direction in chain(blocked, *map(both_ways, links))
     }
 
 
@@ -193,9 +204,10 @@ def _short_of_peers(
     scrapes: Mapping[str, Scrapes],
     period: KeepalivePeriod,
     directions: Mapping[Direction, DirectionStatus],
+    since: float,
 ) -> Iterator[str]:
     for member, own in scrapes.items():
         states = [one.state for (_, receiver), one in directions.items() if receiver == member]
         expected = sum(state in (LinkState.WORKING, LinkState.UNKNOWN) for state in states)
-        if may_miss_keepalives(own, expected, period):
+        if may_miss_keepalives([one for one in own if one.at >= since], expected, period):
             yield member

@@ -6,14 +6,14 @@ from typing import Final
 
 from etcdscope.detect.facts.leader import has_quorum
 from etcdscope.detect.facts.liveness import failed_by, has_never_started, responds
-from etcdscope.detect.facts.silence import silent_since
 from etcdscope.detect.status import direct, scraped
+from etcdscope.detect.status.absence import next_absence
 from etcdscope.detect.status.machine import INDICATED, next_condition
 from etcdscope.detect.status.service import ServiceSince, latest_reads, served_by
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.records import replace
 from etcdscope.model.signal import APPLIED_INDEX
-from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting, TimeAway
+from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # The time in these conditions is planned work, and does not count as the duration of a fault.
@@ -53,6 +53,10 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
         seen = Sighting(Indication.NEVER_JOINED)
     else:
         seen = (scraped if window.through_prometheus else direct).sighting(window, member)
+    is_responding = responds(window, member)
+    absence = next_absence(window, member, before, seen.indication, responds=is_responding)
+    if absence.catches_up and seen.indication is Indication.FOLLOWS:
+        seen = Sighting(Indication.HAS_RETURNED)
     condition = next_condition(before.condition, seen.indication)
     unchanged = condition is before.condition and before.since > -inf
     return MemberStatus(
@@ -61,16 +65,9 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
         since=before.since if unchanged else window.now,
         seen=seen,
         stale=condition is not INDICATED[seen.indication],
-        responds=responds(window, member),
-        away=_absence(window, member, before, seen),
+        responds=is_responding,
+        absence=absence,
     )
-
-
-def _absence(window: Window, member: str, before: MemberStatus, seen: Sighting) -> TimeAway:
-    if responds(window, member) or seen.indication is Indication.NOT_ASKED:
-        return before.away
-    goes_on = before.away.until == before.at > -inf
-    return TimeAway(before.away.since if goes_on else silent_since(window, member), window.now)
 
 
 def _quorum_lost_at(window: Window, present: Mapping[str, MemberStatus]) -> float:

@@ -7,7 +7,6 @@ because the kernel still accepts connections, but no more bytes arrive.
 
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import others_responding, responds
-from etcdscope.detect.facts.recovery import is_catching_up
 from etcdscope.detect.facts.scrapes import (
     RESTART_GRACE_SECONDS,
     failing_since,
@@ -51,7 +50,7 @@ def _of_scraped(window: Window, member: str) -> Indication:
         return Indication.NOT_FOLLOWING
     if has_no_leader(window, member):
         return Indication.NO_LEADER
-    return Indication.HAS_RETURNED if is_catching_up(window, member) else Indication.FOLLOWS
+    return Indication.FOLLOWS
 
 
 @cached_per_window

@@ -51,9 +51,10 @@ def next_status(
     goes_on = state is before.state or (before.is_silent and seen.is_silent)
     since = before.since if goes_on else seen.since if seen.is_silent else now
     is_settled = state is LinkState.WORKING and now - since >= SETTLED_SECONDS
+    is_late = state is LinkState.LOSSY and seen.sign is not LinkSign.ONE_STREAM_STALLS
     return DirectionStatus(
         state,
-        LinkSign.ARRIVES_LATE if state is LinkState.LOSSY else seen.sign,
+        LinkSign.ARRIVES_LATE if is_late else seen.sign,
         since,
         retry_by=retry_by,
         awaits_retry=awaits_retry and not is_settled,

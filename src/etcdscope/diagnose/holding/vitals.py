@@ -30,7 +30,7 @@ from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Finding, Severity
-from etcdscope.model.signal import ALARMS, DB_BYTES, LINEARIZABLE_OK, QUOTA_BYTES
+from etcdscope.model.signal import ALARMS, DB_BYTES, LINEARIZABLE_OK, QUOTA_BYTES, RAFT_COMMIT
 from etcdscope.model.status import Condition
 
 _MISSING = ABSENT | UNREACHABLE
@@ -143,7 +143,16 @@ def vital_sign_not_good(case: Undetected) -> Held | None:
     sign = next((sign for sign in vital_signs(case.window) if sign.name == name), None)
     if sign is None or sign.state == "good" or any(_takes_over(f, case) for f in case.findings):
         return None
+    if cause == quorum_lost.id and sign.state == "unknown" and _has_committed_since(case):
+        return None  # reads may time out on a bad link, while writes succeed
     return Held(f"not seen to be over: {sign.reason}")
+
+
+def _has_committed_since(case: Undetected) -> bool:
+    """Return whether a leader has committed entries since the fault was last observed."""
+    window = case.window
+    over = window.now - case.track.observed if case.track else 0.0
+    return len(set(window.numbers(leader(window), RAFT_COMMIT, over=over))) > 1
 
 
 def vital_sign_still_unknown(case: Undetected) -> Held | None:

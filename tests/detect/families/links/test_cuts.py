@@ -92,6 +92,22 @@ def test_finding_names_the_direction_that_is_cut(lost, subject, summary):
     assert found(link_one_way, cluster(lost, seconds=2.5)) == []
 
 
+@pytest.mark.parametrize("members", ["abc", "abcde"])
+@pytest.mark.parametrize("seed", range(8))
+def test_one_stalled_stream_is_loss_and_two_are_a_cut(members, seed):
+    stalled = cluster(stalled="ac", members=members, seed=seed, seconds=19)
+    cut = cluster("ac", members=members, seed=seed, seconds=19)
+
+    assert (found(link_lossy, stalled), found(link_one_way, stalled)) == ([("a>c", "warning")], [])
+    assert found(link_lossy, cut) == []
+
+
+def test_streams_that_reconnect_one_by_one_after_a_cut_are_no_loss():
+    seen = replace(cluster(stalled="ac"), network=replace(network(cluster("ac ca")), inputs=()))
+
+    assert found(link_lossy, seen) == []
+
+
 def test_a_follower_whose_disk_hangs_sends_no_replies_and_has_no_cut_link():
     healthy = cluster()
     idle = healthy.series["c", PEER_SENT_BYTES]["b"]  # only keepalives
@@ -149,18 +165,55 @@ def test_two_cut_links_of_one_follower_are_both_named():
     assert found(link_one_way, seen) == [("b>c", "warning"), ("c>d", "warning")]
 
 
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(
+    ("members", "faults"),
+    [
+        pytest.param("abc", {"lost": "ca cb"}, id="a follower, at first"),
+        pytest.param("abc", {"lost": "cb", "posts": "ca"}, id="once it sends POST requests"),
+        pytest.param("abcd", {"lost": "cb cd", "posts": "ca"}, id="of four"),
+        pytest.param("abcde", {"lost": "cb cd ce", "posts": "ca"}, id="of five"),
+    ],
+)
+def test_a_blocked_peer_port_is_its_members_fault_and_that_of_no_link(members, faults, seed):
+    seen = cluster(members=members, seed=seed, seconds=25, **faults)
+    suspected = replace(network(seen), inputs=(), port_suspected=("c", seen.now - 5))
+    lasting = replace(seen, network=suspected)
+
+    assert network(seen).port_suspected[0] == "c"
+    assert not network(seen).blame.candidates
+    assert found(link_one_way, lasting) == [("c", "warning")]
+    assert link_one_way(lasting)[0].summary.endswith(" cannot reach the peer port of c")
+
+
+@pytest.mark.parametrize(("members", "lost"), [("abc", "bc cb"), ("abcde", "bc cb de ed")])
+def test_cuts_between_all_followers_are_no_blocked_port_of_the_leader(members, lost):
+    assert network(cluster(lost, members=members, seconds=25)).port_suspected[0] == ""
+
+
 def test_a_tie_lists_the_candidates_and_blames_none():
     seen = cluster("bc cb de ed", members="abcde")
     lasting = replace(seen, network=replace(network(seen), in_doubt_since=seen.now - 20))
 
     assert found(link_one_way, seen) == []
     assert found(link_one_way, lasting) == [("cluster", "warning")]
+    assert verdict(lasting, ()).margin is None
     assert "cannot tell on which of the links b–c, b–d," in link_one_way(lasting)[0].summary
 
 
 @pytest.mark.parametrize(("lost", "short"), [("", set()), ("bc cb", {"b", "c"})])
 def test_one_missing_keepalive_is_a_reason_to_look_again(lost, short):
     assert network(cluster(lost, seconds=2)).short_of_peers == short
+
+
+@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seconds", [5, 6, 7, 8])
+def test_a_missing_peer_stays_a_reason_whatever_the_phase_of_the_keepalives(seed, seconds):
+    seen = cluster("bc cb", members="abcde", seed=seed, seconds=seconds)
+    links = network(seen)
+
+    assert links.short_of_peers or links.blame.links or links.direction("b", "c").is_silent
+    assert not network(cluster(members="abcde", seed=seed)).short_of_peers
 
 
 def inactive(seconds):

@@ -1,7 +1,7 @@
 """Links between members that lose packets."""
 
 import pytest
-from tests.detect.windows import Signals, ago, counted, found, window
+from tests.detect.windows import NOW, Signals, after_absence, ago, counted, found, was_away, window
 
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.families.links.network import link_lossy
@@ -17,6 +17,7 @@ from etcdscope.model.signal import (
     TCP_SENT,
     WAL_FSYNC,
 )
+from etcdscope.model.status import Absence
 from etcdscope.model.timeseries.window import Window
 
 LOOKS = 26  # half a second apart
@@ -104,7 +105,11 @@ def trailing(match: list[int], m3: Signals | None = None, m1: Signals | None = N
         pytest.param(trailing(ONCE, RESENDS), True, id="once, and it alone sends much again"),
         pytest.param(trailing(ONCE, RESENDS, RESENDS), True, id="once, and its leader as well"),
         pytest.param(
-            trailing(ONCE, RESENDS | LEADERLESS), False, id="once, after it had no leader: a cut"
+            after_absence(
+                trailing(ONCE, RESENDS | LEADERLESS), "m3", Absence(leaderless_at=NOW - 4)
+            ),
+            False,
+            id="once, after it had no leader: a cut",
         ),
         pytest.param(trailing(TWICE, RESENDS | SLOW_DISK), False, id="but its disk is slow"),
         pytest.param(trailing(LONG_AGO), False, id="it is over"),
@@ -128,7 +133,9 @@ def trailing(match: list[int], m3: Signals | None = None, m1: Signals | None = N
         pytest.param(trailing(BURSTS, STARVED), False, id="it is short of CPU"),
         pytest.param(trailing(BURSTS, CLEAN, CLEAN), False, id="TCP resends nothing"),
         pytest.param(trailing(BURSTS, RESENDS, CLEAN), True, id="one end resends"),
-        pytest.param(trailing(BURSTS, PAUSED), False, id="it did not run for a while"),
+        pytest.param(
+            was_away(trailing(BURSTS, PAUSED), "m3", 8, 6), False, id="it did not run for a while"
+        ),
         pytest.param(trailing(BURSTS, {DISCONNECT: ago((4, 1.0))}), False, id="it was stopped"),
     ],
 )

@@ -2,7 +2,17 @@
 
 import pytest
 from tests.detect.logs import heard, said
-from tests.detect.windows import Seen, Signals, ago, found, look, refused, window
+from tests.detect.windows import (
+    NOW,
+    Seen,
+    Signals,
+    after_absence,
+    ago,
+    found,
+    look,
+    refused,
+    window,
+)
 
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, process_restarts
 from etcdscope.detect.families.members.planned import (
@@ -21,6 +31,7 @@ from etcdscope.model.signal import (
     PROCESS_START,
     RAFT_LEAD,
 )
+from etcdscope.model.status import Absence
 from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING, LogEvent
 
 
@@ -140,6 +151,7 @@ def test_member_counts_as_restarting_for_a_while_after_its_return(
         {"m2": {DISCONNECT: ago((30, 1.0)), RAFT_LEAD: responses}},
         targets=[look("status", "m2", since=back_for)],
     )
+    seen = after_absence(seen, "m2", Absence(returned_at=NOW - back_for))
 
     assert found(member_stopped, seen) == said
 

@@ -1,7 +1,17 @@
 """Whether etcd gets the CPU that it needs."""
 
 import pytest
-from tests.detect.windows import Ago, Signals, ago, counted, found, timed_late, window
+from tests.detect.windows import (
+    NOW,
+    Ago,
+    Signals,
+    after_absence,
+    ago,
+    counted,
+    found,
+    timed_late,
+    window,
+)
 
 from etcdscope.detect.families.members.process import cpu_starved
 from etcdscope.model.signal import (
@@ -17,11 +27,11 @@ from etcdscope.model.signal import (
     PORT_STATE,
     PRESSURE,
     PROCESS_CPU,
-    RAFT_LEAD,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
     WAL_FSYNC,
 )
+from etcdscope.model.status import Absence
 from etcdscope.model.timeseries.window import Window
 
 
@@ -36,13 +46,9 @@ def answers(seconds: float, count: int = 6) -> Signals:
     }
 
 
-def since(seconds: float) -> Signals:
-    """Return late answers for so long, and one from before half a minute of silence."""
-    ages = [seconds - i / 2 for i in range(int(2 * seconds))]
-    return {
-        signal: ago((seconds + 30.0, value), *((age, value) for age in ages))
-        for signal, value in ((RAFT_STATUS_SECONDS, 0.4), (RAFT_LEAD, "m1"))
-    }
+def back_for(seconds: float) -> Window:
+    """Return late answers from a member that came back from a long pause so long ago."""
+    return after_absence(beside(answers(0.4)), "m2", Absence(returned_at=NOW - seconds))
 
 
 @pytest.mark.parametrize(
@@ -50,6 +56,13 @@ def since(seconds: float) -> Signals:
 )
 def test_a_delay_that_harms_no_client_is_no_page(seconds: float, severity: str) -> None:
     assert found(cpu_starved, beside(answers(seconds))) == [("m2", severity)]
+
+
+@pytest.mark.parametrize(("other", "named"), [(0.02, ["m2"]), (0.3, ["m2", "m3"])])
+def test_a_second_slow_member_does_not_hide_the_first(other, named):
+    seen = window({"m1": answers(0.002), "m2": answers(0.06), "m3": answers(other)})
+
+    assert [member for member, _ in found(cpu_starved, seen)] == named
 
 
 def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Window:
@@ -93,8 +106,8 @@ def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Wind
             False,
             id="it has just started",
         ),
-        pytest.param(beside(answers(0.4) | since(9.0)), False, id="it was frozen: it catches up"),
-        pytest.param(beside(answers(0.4) | since(11.0)), True, id="it had the time to"),
+        pytest.param(back_for(9.0), False, id="it was frozen: it catches up"),
+        pytest.param(back_for(11.0), True, id="it had the time to"),
     ],
 )
 def test_member_lacks_cpu_if_only_its_answers_from_memory_are_slow(

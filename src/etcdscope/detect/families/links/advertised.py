@@ -44,7 +44,7 @@ _MISCONFIGURED_STATES = frozenset({"refused", _LOOPBACK})
         Step(
             "If a peer URL is wrong: correct it in the member list."
             " If the member is a learner, replace it: an update can leave it without a vote.",
-            "etcdctl --endpoints {endpoints} member update {member_id} --peer-urls={peer_scheme}://ADDRESS:{peer_port}",
+            "etcdctl --endpoints {endpoints} member update {member_id} --peer-urls={peer_scheme}://ADDRESS:PORT",
         ),
     ),
 )

@@ -16,20 +16,19 @@ from etcdscope.detect.status.links import network
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.links import Direction, Link, LinkState, both_ways, link_of
+from etcdscope.model.links import Direction, Link, LinkSign, LinkState, both_ways, link_of
 from etcdscope.model.signal import ACTIVE_PEERS, PEER_RECEIVED_BYTES, PROGRESS_MATCH, RAFT_COMMIT
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
 
-# A tie usually ends within seconds, when a member asks for votes or all have been scraped.
-MIN_TIE_SECONDS = 15.0
 # rafthttp marks a peer as inactive 5 s after its last message. A restarted peer reconnects
 # immediately.
 MIN_INACTIVE_SECONDS = 5.0
 # After a link is repaired, etcd may report the peer as inactive indefinitely although all streams
 # work, because only a new connection resets the state. After this time, that is only a note.
 MAX_INACTIVE_WARNING_SECONDS = 350.0
+_PORT = "peer-port"
 
 
 @detector(
@@ -56,13 +55,26 @@ MAX_INACTIVE_WARNING_SECONDS = 350.0
             "ss -K dst {peer_host} sport = :2380",
         ),
     ),
+    runbook_variants={
+        _PORT: (
+            Step(
+                "Test that peer port from the host of a member that cannot reach it.",
+                "nc -vz {far_peer_host} {far_peer_port}",
+            ),
+            Step(
+                "On the host of {far_member}, check the firewall, and that etcd listens there.",
+                "iptables -S; nft list ruleset; ss -ltnp | grep etcd",
+            ),
+        )
+    },
 )
 def link_one_way(window: Window, limits: Limits) -> Iterator[Finding]:
     """The link between two members is cut, in one or both directions.
 
     Signal:  Raft messages that one member has sent to the other for three seconds do not arrive, or
              both miss the keepalives of one peer, while they hear other members. Or only one side
-             calls the other inactive.
+             calls the other inactive. Or one member hears all its peers, and each of them misses
+             its keepalives: then its peer port is blocked.
     Source:  etcd_network_peer_received_bytes_total, etcd_network_peer_sent_bytes_total,
              etcd_network_active_peers, raft.status.
     Means:   A firewall rule or a route between exactly these two. Raft cannot repair it, because
@@ -78,8 +90,11 @@ def link_one_way(window: Window, limits: Limits) -> Iterator[Finding]:
     links = network(window)
     findings = {link_of(*d): found for d in links.directions if (found := _half_open(window, *d))}
     findings |= {link: _cut_finding(window, link) for link in sorted(links.blame.links)}
-    yield from findings.values()
-    if window.now - links.in_doubt_since >= MIN_TIE_SECONDS:
+    blocked = links.blame.port_blocked
+    yield from (finding for link, finding in findings.items() if blocked not in link)
+    if links.touching(blocked):
+        yield _port_finding(window, blocked)
+    if links.is_tie(window.now):
         yield _candidates_finding(window, links.blame.candidates)
 
 
@@ -110,7 +125,7 @@ def _cut_finding(window: Window, link: Link) -> Finding:
         Severity.WARNING,
         f"{summary}: {', '.join(details)}" if details else summary,
         without_none(
-            *(_evidence(window, *direction) for direction in silent),
+            *(direction_evidence(window, *direction) for direction in silent),
             _unacknowledged_entries_evidence(window, first, second) if one_way else None,
         ),
         ruled_out=without_none(
@@ -149,10 +164,10 @@ def _named(window: Window, member: str) -> str:
     return f"{'leader ' if member == leader(window) else ''}{window.label(member)}"
 
 
-def _evidence(window: Window, sender: str, receiver: str) -> Evidence:
+def direction_evidence(window: Window, sender: str, receiver: str) -> Evidence:
     one = network(window).direction(sender, receiver)
     says = one.sign.value.format(sender=window.label(sender), receiver=window.label(receiver))
-    value = 0.0 if one.is_silent else "growing"
+    value = 0.0 if one.is_silent or one.sign is LinkSign.ONE_STREAM_STALLS else "growing"
     return window.evidence(receiver, PEER_RECEIVED_BYTES, value, name="received_from", says=says)
 
 
@@ -173,7 +188,10 @@ def _one_direction_finding(window: Window, sender: str, receiver: str) -> Findin
         f"{'Leader ' if leads else ''}{receiver_name} cannot reach the peer port of"
         f" {_named(window, sender)}: {'replies' if leads else 'messages'} from {sender_name} are"
         " lost",
-        (_evidence(window, sender, receiver), _evidence(window, receiver, sender)),
+        (
+            direction_evidence(window, sender, receiver),
+            direction_evidence(window, receiver, sender),
+        ),
         ruled_out=(
             RuledOut("member-isolated", f"{sender_name} receives from {receiver_name}"),
             RuledOut("link-lossy", "one direction works, the other carries nothing"),
@@ -181,6 +199,21 @@ def _one_direction_finding(window: Window, sender: str, receiver: str) -> Findin
         confidence=0.9,
         next_test=f"Run nc -vz from {receiver_name} to the peer port of {sender_name}."
         " The reverse direction works.",
+        variant=_PORT,
+    )
+
+
+def _port_finding(window: Window, member: str) -> Finding:
+    name = window.label(member)
+    peers = sorted(peer for sender, peer in network(window).directions if sender == member)
+    return Finding(
+        Subject.member(member),
+        Severity.WARNING,
+        f"{window.labels(peers)} cannot reach the peer port of {_named(window, member)}",
+        tuple(window.evidence(m, PEER_RECEIVED_BYTES, "too few", name="keepalives") for m in peers),
+        ruled_out=(RuledOut("member-isolated", f"{name} reaches all its peers"),),
+        confidence=0.9,
+        variant=_PORT,
     )
 
 
@@ -232,7 +265,10 @@ def _partial_recovery_finding(window: Window, sender: str, receiver: str) -> Fin
         Severity.WARNING,
         f"Link between {window.label(member)} and leader {window.label(leader_id)} is back one way;"
         f" TCP may retry from {window.label(sender)} to {window.label(receiver)} only after 2 min",
-        (_evidence(window, sender, receiver), _evidence(window, receiver, sender)),
+        (
+            direction_evidence(window, sender, receiver),
+            direction_evidence(window, receiver, sender),
+        ),
         ruled_out=(RuledOut("member-isolated", "one direction of the link works"),),
         confidence=0.9,
         aftermath=True,
@@ -256,4 +292,5 @@ def _inactive_peer_finding(window: Window, member: str, peer: str, severity: Sev
         ),
         ruled_out=(RuledOut("member-isolated", f"{peer_name} has a leader"),),
         confidence=0.8,
+        variant=_PORT,
     )

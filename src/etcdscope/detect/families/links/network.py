@@ -20,15 +20,12 @@ from etcdscope.detect.facts.links import (
     LOSSY_RETRANSMIT_RATIO,
     RUNBOOK,
     has_unacknowledged_entries,
-    is_retransmit_outlier,
-    link_silence,
     retransmit_share,
     tcp_is_clean,
 )
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS, not_following
-from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.replication import (
     LAG_EPISODE_LOOKBACK_SECONDS,
     MIN_LAG_SECONDS,
@@ -42,9 +39,12 @@ from etcdscope.detect.facts.replication import (
 from etcdscope.detect.facts.round_trips import MIN_READ_SAMPLES, ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receives_less
+from etcdscope.detect.families.links.cuts import direction_evidence
 from etcdscope.detect.observed import observed
 from etcdscope.detect.status.delays import stalls_of
 from etcdscope.detect.status.links import network
+from etcdscope.detect.status.members import status
+from etcdscope.detect.status.transitions import MAX_STALL_SECONDS
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -55,7 +55,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.links import Link, LinkState, link_of
+from etcdscope.model.links import Link, LinkSign, LinkState, both_ways, link_of
 from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     LIVENESS,
@@ -91,8 +91,8 @@ RETRANSMIT_LOOKBACKS_SECONDS = (0.0, 6.0, 12.0, 18.0, 24.0, 30.0)
 MIN_READ_DELAY_SECONDS = 0.1
 # Over a lossy link some entries arrive within this time. A longer gap means that the link was cut.
 MAX_FIRST_ARRIVAL_SECONDS = 3.0
-# A lossy link counts as cut once it has carried no traffic in either direction for this long.
-MAX_STALL_SECONDS = 20.0
+# The fault is on one follower's link if its retransmit ratio is this multiple of the others'.
+RETRANSMIT_OUTLIER_FACTOR = 3.0
 # So many lossy links of one member are its fault, even if it has more.
 MAX_LINKS_OF_ONE_FAULT = 3
 # The removal of an unreachable member can stop replication to the others for this long. Their hosts
@@ -130,8 +130,9 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              own disk and CPU are fine, and it answers etcdscope quickly. Or it lags or has no
              leader, and its host has retransmitted packets for half a minute. Or its reads wait,
              and its host alone retransmits. Or, with or without a leader: the messages on a link
-             stall and arrive in a burst, again and again. Once found, it lasts while the follower
-             lags or its reads wait, and packets still arrive.
+             stall and arrive in a burst, again and again, or stall on only one of its two
+             connections. Once found, it lasts while the follower lags or its reads wait, and
+             packets still arrive.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
              monitored hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
@@ -200,7 +201,7 @@ def _stalling_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
     links = network(window)
     late = {direction: one.delays for direction, one in links.directions.items()}
     stalls = {link: len(stalls_of(late, link)) for link in sorted(links.links_in(LinkState.LOSSY))}
-    return {
+    bursts = {
         link: window.evidence(
             link[0],
             PEER_RECEIVED_BYTES,
@@ -213,6 +214,8 @@ def _stalling_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
         for link, count in stalls.items()
         if count >= limits["backlogs"]
     }
+    stalled = (d for d, one in links.directions.items() if one.sign is LinkSign.ONE_STREAM_STALLS)
+    return {link_of(*d): direction_evidence(window, *d) for d in stalled} | bursts
 
 
 def _lagging_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
@@ -225,6 +228,21 @@ def _lagging_links(window: Window, limits: Limits) -> dict[Link, Evidence]:
         and not network(window).direction(leader_id, member).awaits_retry
         and (evidence := _packet_loss_evidence(window, leader_id, member, limits))
     }
+
+
+def _retransmits_alone(window: Window, leader_id: str, member: str) -> bool:
+    """Return whether the member's host retransmits much more than the other followers' hosts.
+
+    A recent outage is excluded, because a cut of a few seconds also causes retransmits and one
+    episode of lag.
+    """
+    others = tuple(m.id for m in window.voters if m.id not in (leader_id, member))
+    own = retransmit_share(window, (member,))
+    return (
+        own >= LOSSY_RETRANSMIT_RATIO
+        and own > RETRANSMIT_OUTLIER_FACTOR * retransmit_share(window, others)
+        and not status(window, member).was_leaderless(LAG_EPISODE_LOOKBACK_SECONDS)
+    )
 
 
 def _retransmits_continuously(window: Window, member: str) -> bool:
@@ -281,8 +299,8 @@ def _continued_loss_evidence(window: Window, leader_id: str, member: str) -> Evi
 
     As TCP backs off, the bursts that first indicated the loss turn into long stalls.
     """
-    silence = link_silence(window, leader_id, member)
-    if min(silence.to_leader, silence.to_member) > MAX_STALL_SECONDS:
+    directions = (network(window).direction(*d) for d in both_ways((leader_id, member)))
+    if any(one.is_silent and window.now - one.since > MAX_STALL_SECONDS for one in directions):
         return None
     if not _has_fast_fsyncs(window, member, window.now - 10.0):
         return None
@@ -323,7 +341,7 @@ def _may_be_saturated(window: Window, leader_id: str, member: str, lag: Replicat
         has_steady_low_throughput(window, leader_id, member)
         or (
             receives_less(window, leader_id, member)
-            and not is_retransmit_outlier(window, leader_id, member)
+            and not _retransmits_alone(window, leader_id, member)
         )
     )
 
@@ -340,7 +358,7 @@ def _is_loss_ruled_out(window: Window, leader_id: str, member: str) -> bool:
         return retransmit_share(window, ends) < LOSSY_RETRANSMIT_RATIO
     return tcp_is_clean(window, ends) or (
         not all(window.fresh(end, TCP_SENT) for end in ends)
-        and any(was_unresponsive(window, end, over=RECOVERY_GRACE_SECONDS) for end in ends)
+        and any(status(window, end).was_away(RECOVERY_GRACE_SECONDS) for end in ends)
     )
 
 
@@ -384,7 +402,8 @@ def _bursty_replication_evidence(
         limit=MIN_LAG_SECONDS,
         name="replication_delay",
         unit=Unit.SECONDS,
-        says=f"{window.label(member)} lags {lag.seconds:.1f} s and catches up in bursts",
+        says=f"{window.label(member)} lags {lag.seconds:.1f} s"
+        + (" and catches up in bursts" if lag.advanced_at else ", although heartbeats arrive"),
     )
 
 
@@ -399,7 +418,7 @@ def _repeated_lag_evidence(
     min_episodes = (
         limits["falls"]
         - (retransmit_ratio >= LOSSY_RETRANSMIT_RATIO)
-        - is_retransmit_outlier(window, leader_id, member)
+        - _retransmits_alone(window, leader_id, member)
     )
     if episodes < max(min_episodes, 1) or not _has_fast_fsyncs(window, member, window.now - 10.0):
         return None
@@ -440,7 +459,7 @@ def _delayed_reads_evidence(window: Window, leader_id: str, member: str) -> Evid
         or (delay := median(member_reads) - median(leader_reads)) < MIN_READ_DELAY_SECONDS
     ):
         return None
-    if not is_retransmit_outlier(window, leader_id, member) or not _has_fast_fsyncs(
+    if not _retransmits_alone(window, leader_id, member) or not _has_fast_fsyncs(
         window, member, window.now - ROUND_TRIP_LOOKBACK_SECONDS
     ):
         return None
@@ -503,6 +522,8 @@ def _packets_keep_arriving(
     )
     directions = [[step for step in steps if step.increase] for steps in received if steps]
     byte_arrivals = [step.end for steps in directions for step in steps if step.start >= lag.since]
+    if not lag.advanced_at and any(not s or s[-1].start < lag.since for s in directions):
+        return False  # one direction may be cut
     arrivals = sorted((*lag.advanced_at, *byte_arrivals))
     if (
         not arrivals

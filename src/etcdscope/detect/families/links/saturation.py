@@ -6,7 +6,6 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_m
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.flags import ROUND_TRIPS_PER_ELECTION, election_timeout
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.replication import (
     MIN_LAG_SECONDS,
     lag_evidence,
@@ -23,6 +22,7 @@ from etcdscope.detect.facts.round_trips import (
 )
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receive_rates
 from etcdscope.detect.observed import observed
+from etcdscope.detect.status.members import status
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -113,7 +113,7 @@ def link_saturated(window: Window, limits: Limits) -> Iterator[Finding]:
             and send_rate > limits["times_before"] * baseline_rate
             and _exceeds_other_followers(window, leader_id, member, send_rate)
             and not was_behind(window, leader_id, member, bulk_start)
-            and not was_unresponsive(window, member, over=BASELINE_AGE_SECONDS)
+            and not status(window, member).was_away(BASELINE_AGE_SECONDS)
         )
         if (snapshot or has_bulk_traffic) and (
             delay_evidence := _follower_delay_evidence(

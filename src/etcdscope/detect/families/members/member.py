@@ -34,7 +34,6 @@ from etcdscope.detect.facts.liveness import (
 from etcdscope.detect.facts.member_lists import still_listed
 from etcdscope.detect.facts.out_of_reach import peer_connections
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
-from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, shutdown_log_pending
 from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.detect.observed import observed
@@ -186,9 +185,7 @@ def _starting(window: Window, member: str) -> Iterator[Finding]:
 def _lacks_responsive_quorum(window: Window, for_seconds: float = 0.0) -> bool:
     """Return whether fewer than a quorum of voters have responded for all of ``for_seconds``."""
     up = [m.id for m in window.voters if responds(window, m.id)]
-    return (
-        sum(not was_unresponsive(window, member, over=for_seconds) for member in up) < window.quorum
-    )
+    return sum(not status(window, member).was_away(for_seconds) for member in up) < window.quorum
 
 
 def _refused(window: Window, member: str) -> Iterator[Finding]:

@@ -15,10 +15,11 @@ from etcdscope.detect.facts.leader import leader_changes
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.maintenance_calls import transfer_requested
 from etcdscope.detect.facts.member_lists import forced_new_cluster, recently_removed, seconds_listed
-from etcdscope.detect.facts.recovery import MAX_POLL_GAP_SECONDS, was_unresponsive
 from etcdscope.detect.facts.restart_loops import restart_loop
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, max_shutdown_seconds
 from etcdscope.detect.observed import observed
+from etcdscope.detect.status.absence import MAX_POLL_GAP_SECONDS
+from etcdscope.detect.status.members import status
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
 from etcdscope.model.knowledge.grace import DEFAULT_GRACE_SECONDS
 from etcdscope.model.signal import DISCONNECT, GRPC_STARTED, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
@@ -87,7 +88,7 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
             _seconds_since_return(window, member.id, stopped_at, exited_at) if has_returned else 0.0
         )
         caught_up = has_returned and observed(window, member.id).is_settled
-        if caught_up or was_unresponsive(window, member.id, over=seconds_up - MAX_POLL_GAP_SECONDS):
+        if caught_up or status(window, member.id).was_away(seconds_up - MAX_POLL_GAP_SECONDS):
             continue
         suffix = "and is back" if has_returned else "probably for a restart"
         yield Finding(

@@ -37,7 +37,6 @@ from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import cpu_evidence, disk_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
-from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.shortage import (
     STARVING_WAIT_RATIO,
     silenced_by_cores,
@@ -247,7 +246,7 @@ def _barely_responds(window: Window, member: str, late_share: float) -> bool:
         silent_seconds is not None
         and silent_seconds < MAX_PAUSE_SECONDS
         and port_state(window, member) is PortState.OPEN
-        and was_unresponsive(window, member, over=PAUSE_LOOKBACK_SECONDS)
+        and status(window, member).was_away(PAUSE_LOOKBACK_SECONDS)
         and (timing is None or timing.slow_ratio >= late_share)
     )
 
@@ -290,7 +289,7 @@ def _outlier_finding(window: Window, member: str, outlier: LatencyOutlier) -> Fi
                 RAFT_STATUS_SECONDS,
                 round(outlier.others_seconds, 4),
                 name="in_memory_answer_others",
-                says="median of the slowest other member",
+                says="median of the faster half of the other members",
             ),
             *cpu_evidence(window, member),
         ),

@@ -1,0 +1,67 @@
+"""Finds members that respond again after a fault, but have not fully recovered."""
+
+from collections.abc import Mapping
+
+from etcdscope.detect.facts.leader import leader, leader_reported_by
+from etcdscope.detect.facts.liveness import responds
+from etcdscope.detect.facts.replication import replication_lag
+from etcdscope.detect.facts.shutdown import disconnects
+from etcdscope.detect.status.absence import RECOVERY_STABLE_SECONDS
+from etcdscope.detect.status.members import status
+from etcdscope.model.cluster import MemberList
+from etcdscope.model.signal import (
+    MEMBER_LIST,
+    PROGRESS_STATE,
+    PROPOSALS_FAILED,
+)
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window, cached_per_window
+
+# Failing writes show up in the polls within this time.
+FAILED_WRITES_LOOKBACK_SECONDS = 3.0
+
+
+@cached_per_window
+def recovering_members(window: Window) -> Mapping[str, str]:
+    """Return the reason why each recovering member is not healthy yet, by member id."""
+    leader_id = leader(window)
+    reasons = {
+        m.id: _sole_member_reason(window, m.id) or _recovery_reason(window, leader_id, m.id)
+        for m in window.voters
+    }
+    return {member: reason for member, reason in reasons.items() if reason}
+
+
+def _sole_member_reason(window: Window, member: str) -> str:
+    """Return a reason if this member alone responds, and lists only itself.
+
+    After --force-new-cluster, the window keeps the former members for some seconds.
+    """
+    own_list = window.typed_value(member, MEMBER_LIST, MemberList)
+    if own_list is None or len(own_list.members) > 1 or len(window.members) == 1:
+        return ""
+    responding = [m.id for m in window.members if responds(window, m.id)]
+    return f"{window.label(member)} lists no other member" if responding == [member] else ""
+
+
+def _recovery_reason(window: Window, leader_id: str, member: str) -> str:
+    name = window.label(member)
+    if not responds(window, member):
+        return ""  # reported as a separate finding
+    if leader_reported_by(window, member) == "":
+        return f"{name} has no leader yet"
+    progress = window.points(leader_id, PROGRESS_STATE, member, over=RECOVERY_STABLE_SECONDS)
+    if any(p.value == "snapshot" for p in progress) or replication_lag(window, leader_id, member):
+        return f"{name} has not caught up with the leader yet"
+    one = status(window, member)
+    is_back = window.now - max(one.away.until, one.absence.returned_at) < RECOVERY_STABLE_SECONDS
+    if is_back or disconnects(window, member, RECOVERY_STABLE_SECONDS):
+        return f"{name} has been back for less than {RECOVERY_STABLE_SECONDS:.0f} s"
+    if one.was_leaderless(RECOVERY_STABLE_SECONDS):
+        return f"{name} has had a leader again for less than {RECOVERY_STABLE_SECONDS:.0f} s"
+    # TCP may still be retransmitting to the leader. In scrapes, only failed proposals show that.
+    failed = Measurements(window, member).increase(
+        PROPOSALS_FAILED,
+        over=RECOVERY_STABLE_SECONDS if window.interval else FAILED_WRITES_LOOKBACK_SECONDS,
+    )
+    return f"writes through {name} have just failed" if failed else ""
