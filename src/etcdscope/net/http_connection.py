@@ -4,6 +4,7 @@ import asyncio
 import ssl
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Final, TypeVar, cast
 
 import httptools
@@ -11,6 +12,7 @@ from msgspec import Struct, field
 
 from etcdscope.model.text.addresses import is_address
 from etcdscope.net.endpoint import Endpoint
+from etcdscope.net.tls_layer import TlsLayer
 
 Speaker = TypeVar("Speaker", bound=asyncio.Protocol)
 
@@ -164,7 +166,22 @@ async def dial(
 ) -> Speaker:
     """Connect to the first address of the server that accepts. Errors: OSError."""
     delay = None if is_address(server.host) else _NEXT_ADDRESS
-    _, connection = await asyncio.get_running_loop().create_connection(
-        speaker, server.host, server.port, ssl=context, happy_eyeballs_delay=delay
+    connect = partial(
+        asyncio.get_running_loop().create_connection,
+        host=server.host,
+        port=server.port,
+        happy_eyeballs_delay=delay,
     )
+    connection = speaker()
+    if context is None:
+        await connect(lambda: connection)
+        return connection
+    transport, layer = await connect(lambda: TlsLayer(connection, context, server.host))
+    try:
+        error = await layer.established
+    except asyncio.CancelledError:
+        transport.abort()
+        raise
+    if error:
+        raise error
     return connection
