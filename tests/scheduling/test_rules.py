@@ -29,7 +29,10 @@ FAST = ROUTINE.after_failure(101.0)
 RATIONED = replace(COVERED.after_failure(101.0), lacks_slot=True)
 FROZEN = RATIONED.after_event("m1", MemberEvent.TIMED_OUT, 101.0)
 KILLED = RATIONED.after_event("m1", MemberEvent.REFUSED, 101.0)
-FOUND = Activity(triggered=True, findings_changed_at=102.0, all_detectors_ran_at=102.0)
+FOUND = Activity(
+    triggered=True, findings_changed_at=102.0, faults_changed_at=102.0, all_detectors_ran_at=102.0
+)
+NEW_SYMPTOM = replace(FOUND, findings_changed_at=129.0)
 NAMED = FROZEN.after_evaluation(FOUND, ["m1"], 102.0)
 RETURNED = NAMED.after_event("m1", MemberEvent.RESPONDED, 120.0)
 UNEXPLAINED = RATIONED.after_evaluation(replace(FOUND, unexplained=True), [], 102.0)
@@ -124,6 +127,7 @@ def test_the_table_has_every_rule_for_polls():
         (UNEXPLAINED, 200.0, 202.0, "cause_unknown"),
         (NAMED, 105.0, 115.5, "detectors_due"),
         (replace(NAMED, members={}), 105.0, 108.0, "without_heartbeat"),
+        (replace(NAMED, members={}, activity=NEW_SYMPTOM), 130.0, 135.5, "without_heartbeat"),
     ],
 )
 def test_the_next_evaluation(schedule, now, at, rule):

@@ -9,7 +9,7 @@ from msgspec import Struct, field
 from etcdscope.detect.facts.answers import requests_may_fail
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import PortState, port_state
+from etcdscope.detect.facts.liveness import PortState, port_state, responds
 from etcdscope.detect.facts.reachability import not_following
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.anomalies import anomalies
@@ -35,6 +35,7 @@ class Activity(Struct, frozen=True, kw_only=True):
 
     ``triggered``: one of them has not expired. ``unexplained``: a problem has no named cause.
     ``changed_at``: when a trigger, finding or blind spot last began or ended.
+    ``faults_changed_at``: when a finding did that is no symptom of a fault that goes on.
     ``rationed_since``: the first of the consecutive detector runs in a rationed cluster.
     ``members``: how many the cluster has. ``has_warning``: one is open, if only about the agent.
     """
@@ -44,6 +45,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     all_detectors_ran_at: float = -inf
     changed_at: float = -inf
     findings_changed_at: float = -inf
+    faults_changed_at: float = -inf
     rationed_since: float = inf
     triggers: Mapping[Hashable, float] = field(default_factory=dict)
     triggered: bool = False
@@ -65,7 +67,9 @@ class Activity(Struct, frozen=True, kw_only=True):
             return replace(self, verdict_at=now) if depth is Depth.VERDICT else self
         triggers = {key: self.triggers.get(key, now) for key in _triggers(state, profile)}
         triggered = any(now - since < TRIGGER_LIFETIME_SECONDS for since in triggers.values())
-        findings_changed = finding_keys(before) != finding_keys(state)
+        changed = finding_keys(before) ^ finding_keys(state)
+        findings_changed, faults_changed = bool(changed), bool(changed - _symptom_keys(state))
+        unexplained = is_unexplained(state.tracking, state.judged.findings, suspected=triggered)
         others_changed = (
             triggers.keys() != self.triggers.keys() or state.blind.keys() != before.blind.keys()
         )
@@ -77,11 +81,13 @@ class Activity(Struct, frozen=True, kw_only=True):
             all_detectors_ran_at=all_ran_at.get(depth, self.all_detectors_ran_at),
             changed_at=now if findings_changed or others_changed else self.changed_at,
             findings_changed_at=now if findings_changed else self.findings_changed_at,
+            faults_changed_at=now if faults_changed else self.faults_changed_at,
             rationed_since=min(self.rationed_since, now) if rationed else inf,
             triggers=triggers,
             triggered=triggered,
-            unexplained=is_unexplained(state.tracking, state.judged.findings, suspected=triggered),
-            needs_peer_metrics=rationed and _needs_peer_metrics(state.window),
+            unexplained=unexplained,
+            needs_peer_metrics=rationed
+            and _needs_peer_metrics(state.window, unexplained=unexplained),
             members=len(state.window.members),
             has_warning=any(one.severity > Severity.INFO for one in state.incidents),
         )
@@ -89,6 +95,13 @@ class Activity(Struct, frozen=True, kw_only=True):
 
 def finding_keys(state: State) -> set[Hashable]:
     return {finding.key for finding in state.judged.findings}
+
+
+def _symptom_keys(state: State) -> set[Hashable]:
+    """Return the findings that belong to an incident whose cause is still found."""
+    found = finding_keys(state)
+    lasting = (entry for entry in state.tracking.open if entry.cause in found)
+    return {key for entry in lasting for key in entry.keys if key != entry.cause}
 
 
 def _triggers(state: State, profile: Profile) -> Iterator[Hashable]:
@@ -117,12 +130,14 @@ def _is_observing(window: Window) -> bool:
     return window.now - window.began > FIRST_POLLS_SECONDS and not relayed
 
 
-def _needs_peer_metrics(window: Window) -> bool:
+def _needs_peer_metrics(window: Window, *, unexplained: bool) -> bool:
     """Return whether only the peers' traffic can show the cause.
 
     It distinguishes a dead host from a blocked path, and an isolated member from one cut link.
+    The ports of a member that responds are rarely probed, so they count only until it has a cause.
     """
-    if any(port_state(window, member) is not PortState.OPEN for member in voters(window).unsure):
+    unsure = (m for m in voters(window).unsure if unexplained or not responds(window, m))
+    if any(port_state(window, member) is not PortState.OPEN for member in unsure):
         return True
     leader_id = leader(window)
     losses = (not_following(window, voter.id, leader_id) for voter in window.voters if leader_id)

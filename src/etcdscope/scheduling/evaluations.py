@@ -132,12 +132,16 @@ def cause_unknown(waiting: Waiting) -> float | None:
 
 
 def without_heartbeat(waiting: Waiting) -> float | None:
-    """If no canary read would show a further failure, after the time since the last change."""
-    if waiting.schedule.has_member(MemberPace.COVERED):
+    """If no canary read would show a further failure, after the time since the last change.
+
+    The symptoms of a lasting fault come and go, which does not count as a change.
+    """
+    schedule = waiting.schedule
+    if schedule.has_member(MemberPace.COVERED):
         return None
-    profile = waiting.schedule.profile
-    longest = profile.verdict_interval if waiting.shown else SINGLE.detector_interval
-    return waiting.now + min(waiting.steady_seconds, longest)
+    longest = schedule.profile.verdict_interval if waiting.shown else SINGLE.detector_interval
+    changed_at = max(schedule.activity.faults_changed_at, schedule.availability_changed_at)
+    return waiting.now + min(waiting.now - changed_at, longest)
 
 
 def notification_due(waiting: Waiting) -> float | None:
