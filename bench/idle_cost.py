@@ -1,6 +1,7 @@
 """What a healthy cluster costs: this checkout, another commit and Prometheus, side by side.
 
     python -m bench.idle_cost --peer-rules etcd-mixin.rules.yaml    # 5 minutes
+    python -m bench.idle_cost --peer-rules etcd-mixin.rules.yaml --long    # 65 minutes
     python -m bench.idle_cost --before COMMIT --quick     # 80 s, without Prometheus
 
 It needs root. Each monitor runs twice: for one cluster, and for one cluster under
@@ -17,9 +18,14 @@ by the drift of the unmonitored clusters. The same arithmetic between those two 
 Under many names, etcd may serve simultaneous linearizable reads with one round of raft messages.
 
 CPU comes from the processes' CPU clocks, and bytes written from the kernel's count for block
-devices, so the temporary directory must be on a disk. A run is too short for Prometheus's
-compaction and for the agent's merging of samples. PSS divides shared pages among the monitors that
-run side by side; RSS does not.
+devices, so the temporary directory must be on a disk. PSS divides shared pages among the monitors
+that run side by side; RSS does not.
+
+The agent merges its samples every half hour, and counts the keys once an hour. --long measures one
+hour, and so includes both as often as they happen. The report says how many clusters have merged
+samples. Prometheus first compacts after three hours, which takes --seconds 14400.
+
+bench.kubernetes_cost measures the cost with Kubernetes.
 
 Exit code 1: an agent paged.
 """
@@ -31,7 +37,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
+from contextlib import AsyncExitStack, asynccontextmanager, closing, nullcontext
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
@@ -43,9 +49,10 @@ from tests.etcd.servers import free_port
 
 from bench.capacity.fleet import SPEC, enter_all, fleet_agent, real_clusters
 from bench.markdown import by_cause, table
-from bench.monitors import HERE, baseline, process, prometheus
+from bench.monitors import HERE, Job, baseline, etcd_jobs, process, prometheus
 from etcdscope.model.records import replace
 from etcdscope.sources.registry.source import FIRST_SCAN_DELAY_SECONDS
+from etcdscope.store.database import FILE, open_for_reading
 from etcdscope_lab.cluster import Lab, LoadSpec
 from etcdscope_lab.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
 
@@ -61,7 +68,7 @@ CONTROLS: Final = 2
 LOAD_START_SECONDS: Final = 3.0
 # A minute after its start, the agent counts the keys. It repeats that only once an hour.
 WARM_UP_SECONDS: Final = FIRST_SCAN_DELAY_SECONDS + 15.0
-DAY_SECONDS: Final = 86_400
+HOUR_SECONDS, DAY_SECONDS = 3_600.0, 86_400
 
 # By figure, such as CPU.
 Cost = Mapping[str, float]
@@ -95,6 +102,16 @@ class Comparison:
         return self.values[THIS] / self.values[other] if self.values[other] > 0 else None
 
 
+@dataclass(frozen=True)
+class Result:
+    """``controls``: the unmonitored clusters. ``merged``: names of this checkout, in both runs."""
+
+    costs: Costs
+    controls: Sequence[EtcdCpu]
+    pages: Counter[str]
+    merged: int
+
+
 def compare(costs: Costs, names: int) -> list[Comparison]:
     def value(monitor: str, scope: str, figure: str) -> float:
         one, many = costs[monitor, 1][figure], costs[monitor, names][figure]
@@ -121,15 +138,16 @@ def report(comparisons: Sequence[Comparison]) -> str:
 
 
 @asynccontextmanager
-async def scraping(lab: Lab, names: int, rules: Path) -> AsyncIterator[int]:
-    """Run Prometheus and yield its pid. Fail afterwards unless it scraped every member."""
+async def scraping(jobs: Sequence[Job], rules: Path) -> AsyncIterator[int]:
+    """Run Prometheus and yield its pid. Fail afterwards unless it scraped every target."""
     with tempfile.TemporaryDirectory(prefix="etcdscope-idle-") as folder:
         port = free_port()
-        argv = await asyncio.to_thread(prometheus, lab, names, rules, Path(folder), port)
+        argv = await asyncio.to_thread(prometheus, jobs, rules, Path(folder), port)
         async with process(*argv) as running:
             yield running.pid
             up = await query(f"http://127.0.0.1:{port}", "up == 1")
-            if len(up) != (targets := names * len(lab.endpoints)):
+            targets = sum(len(one["targets"]) for job in jobs for one in job["static_configs"])
+            if len(up) != targets:
                 raise RuntimeError(f"Prometheus scraped {len(up)} of {targets} targets.")
 
 
@@ -158,10 +176,14 @@ async def monitor_cost(pid: int, seconds: float) -> Cost:
     }
 
 
-async def measure(
-    before: Path | None, options: argparse.Namespace
-) -> tuple[Costs, list[EtcdCpu], Counter[str]]:
-    """Return the monitors' costs, the CPU of the unmonitored clusters, and the agents' pages."""
+def merged_clusters(data_dir: Path) -> int:
+    """Return how many clusters have merged samples in the history of an agent."""
+    merged = "SELECT count(DISTINCT cluster) FROM series WHERE id IN (SELECT series FROM sample)"
+    with closing(open_for_reading(data_dir / FILE)) as history:
+        return int(history.execute(merged).get)
+
+
+async def measure(before: Path | None, options: argparse.Namespace) -> Result:
     codes = {THIS: HERE, BEFORE: before} if before else {THIS: HERE}
     sizes = (1, options.clusters)
     runs = [*product([*codes, PROMETHEUS] if options.peer_rules else codes, sizes)]
@@ -172,7 +194,7 @@ async def measure(
         first = await etcd_cpu(labs, options.unmonitored / 2)
         async with AsyncExitStack() as stack:
             peers = [
-                scraping(lab_of[monitor, size], size, options.peer_rules)
+                scraping(etcd_jobs(lab_of[monitor, size], size), options.peer_rules)
                 for monitor, size in runs
                 if monitor == PROMETHEUS
             ]
@@ -190,6 +212,7 @@ async def measure(
                 asyncio.gather(*(monitor_cost(pid, options.seconds) for pid in pids)),
             )
             pages = Counter(page.body["cause"] for agent in agents for page in agent.pages(began))
+            merged = sum(merged_clusters(agent.data_dir) for agent in agents[: len(sizes)])
         last = await etcd_cpu(labs, options.unmonitored / 2)
     etcd = [EtcdCpu(one, mean(ends)) for one, *ends in zip(during, first, last, strict=True)]
     controls = etcd[len(runs) :]
@@ -197,7 +220,7 @@ async def measure(
         run: {**cost, ETCD_CPU: cluster.added(controls)}
         for run, cost, cluster in zip(runs, used, etcd, strict=False)
     }
-    return costs, controls, pages
+    return Result(costs, controls, pages, merged)
 
 
 def parse_options() -> argparse.Namespace:
@@ -211,8 +234,12 @@ def parse_options() -> argparse.Namespace:
     add("--warm-up", type=float, default=WARM_UP_SECONDS, help="seconds before the measurement")
     add("--unmonitored", type=float, default=60.0, help="seconds of etcd alone, in two halves")
     add("--quick", action="store_true", help="default to --seconds 30 --unmonitored 10")
-    if parser.parse_args().quick:
+    add("--long", action="store_true", help="default to --seconds 3600 --unmonitored 180")
+    given = parser.parse_args()
+    if given.quick:
         parser.set_defaults(seconds=30.0, unmonitored=10.0)
+    elif given.long:
+        parser.set_defaults(seconds=HOUR_SECONDS, unmonitored=180.0)
     options = parser.parse_args()
     if options.clusters < 2 or min(options.seconds, options.unmonitored) <= 0:
         parser.error("--clusters must be at least 2, and --seconds and --unmonitored above 0")
@@ -224,16 +251,17 @@ def parse_options() -> argparse.Namespace:
 def main() -> int:
     options = parse_options()
     with baseline(options.before) if options.before else nullcontext() as before:
-        costs, controls, pages = asyncio.run(measure(before, options))
-    comparisons = compare(costs, options.clusters)
+        result = asyncio.run(measure(before, options))
+    comparisons, controls = compare(result.costs, options.clusters), result.controls
     print(f"{options.clusters} names, {options.seconds:.0f} s.\n")
     print(report(comparisons))
     print(
         f"\nAn unmonitored cluster used {mean(one.during for one in controls):.1f} ms a second."
         f" The noise in one cluster's added CPU was {abs(controls[0].added(controls[1:])):.2f}."
-        f" Pages: {by_cause(pages)}."
+        f" The samples of {result.merged} of {1 + options.clusters} clusters were merged."
+        f" Pages: {by_cause(result.pages)}."
     )
-    return 1 if pages else 0
+    return 1 if result.pages else 0
 
 
 if __name__ == "__main__":

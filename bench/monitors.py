@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 from asyncio.subprocess import DEVNULL, Process
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
@@ -21,6 +21,9 @@ from etcdscope_lab.programs import find
 
 HERE = Path(__file__).parents[1]
 ETCDSCOPE = str(Path(sys.executable).with_name("etcdscope"))
+
+# An entry of Prometheus's scrape_configs.
+Job = dict[str, Any]
 
 
 @contextmanager
@@ -60,13 +63,13 @@ async def process(*argv: str) -> AsyncIterator[Process]:
         await running.wait()
 
 
-def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tuple[str, ...]:
-    """Return the command of a Prometheus with these rules that scrapes the lab by each name."""
+def prometheus(jobs: Sequence[Job], rules: Path, folder: Path, port: int) -> tuple[str, ...]:
+    """Return the command of a Prometheus with these scrape configurations and rules."""
     config = folder / "prometheus.yml"
     settings = {
         "global": {"scrape_interval": STOCK.interval, "evaluation_interval": STOCK.interval},
         "rule_files": [str(rules.resolve())],
-        "scrape_configs": [scrape_job(lab, f"{JOB}-{number}") for number in range(names)],
+        "scrape_configs": jobs,
     }
     config.write_text(json.dumps(settings))
     return (
@@ -77,7 +80,12 @@ def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tu
     )
 
 
-def scrape_job(lab: Lab, name: str) -> dict[str, Any]:
+def etcd_jobs(lab: Lab, names: int) -> list[Job]:
+    """Return the configurations that scrape the lab under so many names."""
+    return [scrape_job(lab, f"{JOB}-{number}") for number in range(names)]
+
+
+def scrape_job(lab: Lab, name: str) -> Job:
     """Return the scrape configuration for all members, with the client certificate if any."""
     return {
         "job_name": name,

@@ -41,10 +41,11 @@ def cluster_of(line: Line) -> str:
 
 @dataclass(frozen=True)
 class FleetAgent:
-    """A running ``serve``: its events, and the real cluster behind each name."""
+    """A running ``serve``: its events, the real cluster behind each name, and its data."""
 
     watcher: Watcher
     clusters: dict[str, Lab]
+    data_dir: Path
 
     @property
     def pid(self) -> int:
@@ -109,21 +110,23 @@ async def fleet_agent(
     size: int,
     prefix: Sequence[str] = (),
     flags: Sequence[str] = (),
+    settings: str = "",
 ) -> AsyncIterator[FleetAgent]:
     """Run `serve` of a checkout, from the moment at which it finds all clusters healthy.
 
-    It has a data directory, and cannot see the members' processes.
+    It has a data directory, and cannot see the members' processes. ``settings``: further lines of
+    TOML for each cluster.
     """
     clusters = {f"c{number}": lab for number, lab in zip(range(size), cycle(labs))}
     with tempfile.TemporaryDirectory(prefix="etcdscope-capacity-") as folder:
-        config, log = Path(folder, "etcdscope.toml"), Path(folder, "stderr")
-        text = "".join(_table(name, lab) for name, lab in clusters.items())
+        config, log, data = (Path(folder, name) for name in ("etcdscope.toml", "stderr", "data"))
+        text = "".join(_table(name, lab) + settings for name, lab in clusters.items())
         await asyncio.to_thread(config.write_text, text)
         with await asyncio.to_thread(log.open, "wb") as errors:
             process = await asyncio.create_subprocess_exec(
                 *(*leash(), *prefix, *WITHOUT_PROC),
                 *(ETCDSCOPE, "serve", "--json", "--config", config, "--listen", "127.0.0.1:0"),
-                *("--data-dir", Path(folder, "data")),
+                *("--data-dir", data),
                 *flags,
                 env={**os.environ, "PYTHONPATH": str(code / "src")},
                 stdout=PIPE,
@@ -133,7 +136,7 @@ async def fleet_agent(
                 start_new_session=True,
             )
         assert process.stdout
-        agent = FleetAgent(Watcher(process.pid), clusters)
+        agent = FleetAgent(Watcher(process.pid), clusters, data)
         reading = asyncio.create_task(agent.watcher.read(process.stdout))
         try:
             await agent.watcher.until(

@@ -48,12 +48,17 @@ class Stand:
         return ["--kubernetes", f"--kubeconfig={kubeconfig}", *tls]
 
 
+async def grant_rights(plane: ControlPlane) -> None:
+    """Create the agent's service account, with the rights of the manifests."""
+    for name in ("namespace", "serviceaccount", "rbac"):
+        await plane.create(yaml.safe_load_all((MANIFESTS / f"{name}.yaml").read_text()))
+
+
 @asynccontextmanager
 async def stand_of(members: int, **settings: Any) -> AsyncIterator[Stand]:  # noqa: ANN401
     """``settings``: as for ``ControlPlane.start``."""
     async with ControlPlane.start(members, **settings) as plane:
-        for name in ("namespace", "serviceaccount", "rbac"):
-            await plane.create(yaml.safe_load_all((MANIFESTS / f"{name}.yaml").read_text()))
+        await grant_rights(plane)
         async with writing(plane) as writes:
             yield Stand(plane, writes)
 

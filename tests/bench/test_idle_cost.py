@@ -15,6 +15,7 @@ from bench.idle_cost import (
     compare,
     report,
 )
+from bench.kubernetes_cost import added
 
 FIGURES = (CPU, ETCD_CPU, WRITTEN, PSS, RSS)
 
@@ -44,3 +45,7 @@ def test_cpu_added_to_etcd_excludes_the_clusters_own_level_and_the_machines_drif
     a_tenth_slower = [EtcdCpu(during=44, outside=40), EtcdCpu(during=33, outside=30)]
 
     assert EtcdCpu(during=62, outside=50).added(a_tenth_slower) == pytest.approx(7)
+
+
+def test_cpu_added_in_a_turn_excludes_a_steady_drift():
+    assert added({ETCD_CPU: 62}, {ETCD_CPU: 50}, {ETCD_CPU: 60}) == {ETCD_CPU: 7}
