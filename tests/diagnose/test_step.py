@@ -1,6 +1,9 @@
 """The one step of judgement: pure, and never at a loss."""
 
+import gc
 from collections.abc import Iterator, Sequence
+from inspect import isfunction
+from types import ModuleType
 from unittest.mock import patch
 
 import pytest
@@ -281,3 +284,17 @@ def test_compaction_keeps_revisions_that_clients_need(minutes: int, run: str) ->
     (incident,) = state.incidents
     *_, compaction, _verification = incident.runbook
     assert compaction.run.endswith(run)
+
+
+def test_a_state_keeps_no_earlier_state_alive() -> None:
+    state = State(())
+    for second in range(5):
+        state, _ = step(state, (), T0 + second)
+
+    reached, pending = {}, [state]
+    while pending:
+        if id(one := pending.pop()) not in reached and not isinstance(one, type | ModuleType):
+            reached[id(one)] = one
+            pending += (one.__closure__ or ()) if isfunction(one) else gc.get_referents(one)
+
+    assert [one for one in reached.values() if isinstance(one, State)] == [state]

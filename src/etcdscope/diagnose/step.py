@@ -390,6 +390,7 @@ def _blind_spots(
 
 def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
     faults = {*(finding.key for finding in findings), *(o.cause for o in state.tracking.open)}
+    fit_to = state.fit_to  # a closure over the state would keep every earlier one alive
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
@@ -402,7 +403,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         has_critical=any(o.incident.severity is Severity.CRITICAL for o in state.tracking.open),
         risks=partial(risks, window),
         redundancy=partial(redundancy, window),
-        render=lambda steps, values: state.fit_to(window, steps, values, faults),
+        render=lambda steps, values: fit_to(window, steps, values, faults),
         find_test=state.find_test,
         fault_age=partial(fault_age, window),
     )
