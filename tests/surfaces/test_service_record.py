@@ -35,6 +35,12 @@ def test_the_strip_ignores_other_members_and_api_servers():
     assert strip(stop(20, 50, M2), stop(20, 50, KUBERNETES_API)) == [(0, "well")]
 
 
+def test_failures_that_one_member_accounts_for_do_not_mark_the_others():
+    assert strip(errors(20, 50, 0.2), slow(15, 50, M2)) == [(0, "well")]
+    assert strip(errors(20, 50, 0.2))[1] == strip(errors(20, 50, 1.0), slow(15, 50, M2))[1]
+    assert strip(errors(20, 50, 0.2))[1] == (20, "badly")
+
+
 def test_the_strip_shows_the_worst_of_overlapping_disruptions():
     assert strip(slow(0, 100, M1), stop(20, 50, M1)) == [
         (0, "badly"),

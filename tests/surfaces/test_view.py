@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from tests.detect.families.links.test_cuts import cluster as exchanging
 from tests.surfaces.states import (
     AT,
     LEADER_DOWN,
@@ -193,6 +194,21 @@ def test_link_state_follows_from_its_incident(cause: str, there: str, back: str)
 
     assert (by_ends["a1", LEADS], by_ends[LEADS, "a1"]) == (there, back)
     assert by_ends["a1", "c3"] == "ok"
+
+
+@pytest.mark.parametrize(
+    ("faults", "shown"),
+    [
+        ({}, {}),
+        ({"lost": "bc cb"}, {"bc": "cut", "cb": "cut"}),
+        ({"lost": "ca"}, {"ca": "one-way"}),
+        ({"stalled": "ac"}, {"ac": "lossy", "ca": "lossy"}),
+    ],
+)
+def test_link_state_follows_from_its_status(faults, shown):
+    state = replace(WELL, window=exchanging(seconds=15, **faults))
+
+    assert {one.from_ + one.to: one.state for one in links(state) if one.state != "ok"} == shown
 
 
 def test_links_of_an_unreachable_member_are_unknown() -> None:

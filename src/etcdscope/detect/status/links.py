@@ -99,12 +99,13 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
     suspect, since = before.port_suspected
     suspected = samples.port_blocked, since if suspect == samples.port_blocked else window.now
     cuts = certain_cuts(window, found, directions, suspected)
+    expected = {d: one for d, one in directions.items() if d[0] != cuts.port_blocked}
     return LinkStatuses(
         inputs,
         directions,
         cuts,
         has_usual_period=before.has_usual_period or _has_usual_period(scrapes, period),
-        short_of_peers=frozenset(_short_of_peers(scrapes, period, directions, changed_at)),
+        short_of_peers=frozenset(_short_of_peers(scrapes, period, expected, changed_at)),
         in_doubt_since=min(before.in_doubt_since, window.now) if cuts.candidates else inf,
         port_suspected=suspected,
     )

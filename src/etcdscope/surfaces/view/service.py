@@ -49,7 +49,7 @@ def _periods(record: ServiceRecord, member: str, span: Interval) -> Iterator[Per
     own = [
         one
         for one in record.during(*span)
-        if one.affected == Subject.member(member) or _reaches_every_member(one)
+        if one.affected == Subject.member(member) or _reaches_every_member(one, record)
     ]
     edges = {at for one in own for at in (one.began, one.until)}
     edges |= {at for covered in record.spans for at in covered}
@@ -66,10 +66,16 @@ def _periods(record: ServiceRecord, member: str, span: Interval) -> Iterator[Per
             yield Period(begin, end, "well")
 
 
-def _reaches_every_member(one: Disruption) -> bool:
-    """The other disruptions of the cluster only sum up those of its members."""
+def _reaches_every_member(one: Disruption, record: ServiceRecord) -> bool:
+    """The other disruptions of the cluster only sum up those of its members.
+
+    So does a share of failed requests, while some member has trouble of its own.
+    """
     is_of_etcd = one.witness in (Witness.ALARM, Witness.COUNTERS) or one.harm is Harm.UNOBSERVED
-    return one.affected == CLUSTER and is_of_etcd
+    if one.affected != CLUSTER or not is_of_etcd:
+        return False
+    meanwhile = record.during(one.began, one.until) if one.harm is Harm.PARTLY_FAILING else ()
+    return not any(other.affected.kind == "member" for other in meanwhile)
 
 
 def _serves(one: Disruption) -> ServesWord:

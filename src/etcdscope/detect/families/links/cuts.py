@@ -43,8 +43,8 @@ _PORT = "peer-port"
         on_member_or_its_links("apply-lag", "member-isolated"),
     ),
     kubernetes="one API server",
-    impact="One of the two members may have no leader, and can then serve no writes. Elections"
-    " and membership changes may fail.",
+    impact="A member whose link is cut may lose its leader, and can then serve no writes."
+    " Elections and membership changes may fail.",
     runbook=(
         *RUNBOOK,
         # Measured on etcd 3.5.30: after a cut of 150 s, the follower had no leader for another
