@@ -20,7 +20,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.status import Absence, MemberStatus, TimeAway
+from etcdscope.model.status import MemberAbsence, MemberStatus, TimeAway
 from etcdscope.model.timeseries.series import Columns, Point, Series
 from etcdscope.model.timeseries.window import Window
 
@@ -107,7 +107,7 @@ def window(
     )
 
 
-def after_absence(seen: Window, member: str, absence: Absence) -> Window:
+def after_absence(seen: Window, member: str, absence: MemberAbsence) -> Window:
     """Return the window with the status that the evaluation before it has left for a member."""
     before = MemberStatus(at=NOW - 0.5, responds=True, absence=absence)
     return replace(seen, statuses={**seen.statuses, member: before})
@@ -115,7 +115,7 @@ def after_absence(seen: Window, member: str, absence: Absence) -> Window:
 
 def was_away(seen: Window, member: str, since: float, until: float) -> Window:
     """Return the window after the member did not respond between these ages."""
-    return after_absence(seen, member, Absence(TimeAway(NOW - since, NOW - until)))
+    return after_absence(seen, member, MemberAbsence(TimeAway(NOW - since, NOW - until)))
 
 
 def look(

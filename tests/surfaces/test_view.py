@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 import pytest
 from tests.detect.families.links.test_cuts import cluster as exchanging
+from tests.detect.families.links.test_cuts import settled
 from tests.surfaces.states import (
     AT,
     LEADER_DOWN,
@@ -202,11 +203,11 @@ def test_link_state_follows_from_its_incident(cause: str, there: str, back: str)
         ({}, {}),
         ({"lost": "bc cb"}, {"bc": "cut", "cb": "cut"}),
         ({"lost": "ca"}, {"ca": "one-way"}),
-        ({"stalled": "ac"}, {"ac": "lossy", "ca": "lossy"}),
+        ({"stalled": "ac"}, {"ac": "lossy", "ca": "lossy", "bc": "unknown"}),
     ],
 )
 def test_link_state_follows_from_its_status(faults, shown):
-    state = replace(WELL, window=exchanging(seconds=15, **faults))
+    state = replace(WELL, window=settled(exchanging(seconds=19, **faults)))
 
     assert {one.from_ + one.to: one.state for one in links(state) if one.state != "ok"} == shown
 

@@ -82,7 +82,7 @@ class TimeAway(Struct, frozen=True):
         return self.until - self.since if self.until > self.since else 0.0
 
 
-class Absence(Struct, frozen=True):
+class MemberAbsence(Struct, frozen=True):
     """When a member last took no part in the cluster. Times are Unix seconds.
 
     ``away``: when it last did not respond.
@@ -116,7 +116,7 @@ class MemberStatus(Struct, frozen=True, kw_only=True):
     seen: Sighting = Sighting(Indication.NOT_ASKED)
     stale: bool = False
     responds: bool = False
-    absence: Absence = Absence()
+    absence: MemberAbsence = MemberAbsence()
     service: Service = Service.UNKNOWN
     unserved_since: float = inf
     impaired_since: float = inf

@@ -6,7 +6,7 @@ from tests.detect.windows import NOW, ago, timing_out, window
 from etcdscope.detect.status.members import status
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PORT_STATE, RAFT_LEAD
-from etcdscope.model.status import Absence, Condition, MemberStatus, TimeAway
+from etcdscope.model.status import Condition, MemberAbsence, MemberStatus, TimeAway
 
 FOLLOWS, LEADERLESS = {RAFT_LEAD: ["m1"] * 8}, {RAFT_LEAD: [""] * 8}
 LAST = NOW - 0.5
@@ -18,12 +18,14 @@ def after(before, m3=FOLLOWS, away=None):
 
 
 def silent(seconds, condition=Condition.FROZEN):
-    absence = Absence(TimeAway(LAST - seconds, LAST))
+    absence = MemberAbsence(TimeAway(LAST - seconds, LAST))
     return MemberStatus(at=LAST, condition=condition, absence=absence)
 
 
 def leaderless(seconds):
-    return MemberStatus(at=LAST, responds=True, absence=Absence(leaderless_since=NOW - seconds))
+    return MemberStatus(
+        at=LAST, responds=True, absence=MemberAbsence(leaderless_since=NOW - seconds)
+    )
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from tests.detect.windows import NOW, Signals, after_absence, ago, was_away, win
 from etcdscope.detect.status.absence import RECOVERY_STABLE_SECONDS
 from etcdscope.detect.status.recovery import recovering_members
 from etcdscope.model.signal import PROGRESS_MATCH, PROPOSALS_FAILED, RAFT_LEAD, RAFT_STATE
-from etcdscope.model.status import Absence
+from etcdscope.model.status import MemberAbsence
 
 AGES = [0.1 + 0.5 * i for i in range(60)][::-1]
 WELL: Signals = {RAFT_LEAD: ago(*((age, "m1") for age in AGES))}
@@ -30,7 +30,7 @@ def cluster(m3=WELL):
             was_away(cluster(), "m3", 8, 5), "m3 has been back for less than 10 s", id="just back"
         ),
         pytest.param(
-            after_absence(cluster(), "m3", Absence(leaderless_at=NOW - 5)),
+            after_absence(cluster(), "m3", MemberAbsence(leaderless_at=NOW - 5)),
             "m3 has had a leader again for less than 10 s",
             id="never away",
         ),

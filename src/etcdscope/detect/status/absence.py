@@ -10,7 +10,7 @@ from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.silence import silent_since
 from etcdscope.model.signal import PORT_STATE
-from etcdscope.model.status import Absence, Condition, Indication, MemberStatus, TimeAway
+from etcdscope.model.status import Condition, Indication, MemberAbsence, MemberStatus, TimeAway
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window
 
 # Recovery is complete once every member has followed a leader for this long. A leader that freezes,
@@ -32,7 +32,7 @@ _EXITED: Final = frozenset({Condition.STOPPED, Condition.DOWN, Condition.STARTIN
 
 def next_absence(
     window: Window, member: str, before: MemberStatus, seen: Indication, *, responds: bool
-) -> Absence:
+) -> MemberAbsence:
     was, now = before.absence, window.now
     away, leaderless_since, leaderless_at = was.away, was.leaderless_since, was.leaderless_at
     if not before.responds and away.until == before.at > -inf:
@@ -48,7 +48,7 @@ def next_absence(
     has_returned = responds and _has_returned(window, member, before, leaderless_since)
     returned_at = now if has_returned else was.returned_at
     catches_up = responds and _catches_up(window, member, returned_at)
-    return Absence(away, leaderless_since, leaderless_at, returned_at, catches_up)
+    return MemberAbsence(away, leaderless_since, leaderless_at, returned_at, catches_up)
 
 
 def _has_returned(

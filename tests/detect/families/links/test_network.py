@@ -17,7 +17,7 @@ from etcdscope.model.signal import (
     TCP_SENT,
     WAL_FSYNC,
 )
-from etcdscope.model.status import Absence
+from etcdscope.model.status import MemberAbsence
 from etcdscope.model.timeseries.window import Window
 
 LOOKS = 26  # half a second apart
@@ -106,7 +106,7 @@ def trailing(match: list[int], m3: Signals | None = None, m1: Signals | None = N
         pytest.param(trailing(ONCE, RESENDS, RESENDS), True, id="once, and its leader as well"),
         pytest.param(
             after_absence(
-                trailing(ONCE, RESENDS | LEADERLESS), "m3", Absence(leaderless_at=NOW - 4)
+                trailing(ONCE, RESENDS | LEADERLESS), "m3", MemberAbsence(leaderless_at=NOW - 4)
             ),
             False,
             id="once, after it had no leader: a cut",

@@ -31,7 +31,7 @@ from etcdscope.model.signal import (
     PROCESS_START,
     RAFT_LEAD,
 )
-from etcdscope.model.status import Absence
+from etcdscope.model.status import MemberAbsence
 from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING, LogEvent
 
 
@@ -151,7 +151,7 @@ def test_member_counts_as_restarting_for_a_while_after_its_return(
         {"m2": {DISCONNECT: ago((30, 1.0)), RAFT_LEAD: responses}},
         targets=[look("status", "m2", since=back_for)],
     )
-    seen = after_absence(seen, "m2", Absence(returned_at=NOW - back_for))
+    seen = after_absence(seen, "m2", MemberAbsence(returned_at=NOW - back_for))
 
     assert found(member_stopped, seen) == said
 

@@ -31,7 +31,7 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
     WAL_FSYNC,
 )
-from etcdscope.model.status import Absence
+from etcdscope.model.status import MemberAbsence
 from etcdscope.model.timeseries.window import Window
 
 
@@ -48,7 +48,7 @@ def answers(seconds: float, count: int = 6) -> Signals:
 
 def back_for(seconds: float) -> Window:
     """Return late answers from a member that came back from a long pause so long ago."""
-    return after_absence(beside(answers(0.4)), "m2", Absence(returned_at=NOW - seconds))
+    return after_absence(beside(answers(0.4)), "m2", MemberAbsence(returned_at=NOW - seconds))
 
 
 @pytest.mark.parametrize(
