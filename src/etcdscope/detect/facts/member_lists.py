@@ -31,7 +31,7 @@ def reported_member_lists(
 def recently_removed(window: Window, *, over: float) -> dict[str, tuple[str, float]]:
     """Return the label and the last time listed for each id that a member no longer lists.
 
-    MemberAbsence from the window's members is not enough, because a new id is also absent until a quorum
+    Absence from the window's members is not enough, because a new id is also absent until a quorum
     has confirmed it.
     """
     present = {m.id for m in (*window.members, *window.removed_but_listed)}
