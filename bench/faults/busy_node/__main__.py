@@ -3,7 +3,7 @@
     python -m bench.faults.busy_node 100-119
     python -m bench.faults.busy_node 100-119 --report   # judge the kept runs again
 
-Each seed gets a directory below --out, whose timeline.txt shows the run. docs/benchmarks.md has
+Each seed gets a directory below --out, whose timeline.txt shows the run. README.md has
 the rules. Exit code 1: an answer was wrong, or a seed could not be run.
 """
 
