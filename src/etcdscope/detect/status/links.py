@@ -32,6 +32,7 @@ from etcdscope.detect.status.directions import (
 )
 from etcdscope.detect.status.members import status, statuses
 from etcdscope.detect.status.transitions import PAUSE_SECONDS, next_status
+from etcdscope.model.finding import Evidence
 from etcdscope.model.links import (
     Blame,
     Direction,
@@ -43,7 +44,7 @@ from etcdscope.model.links import (
     link_of,
 )
 from etcdscope.model.records import replace
-from etcdscope.model.signal import RAFT_STATE
+from etcdscope.model.signal import PEER_RECEIVED_BYTES, RAFT_STATE
 from etcdscope.model.status import Condition, MemberStatus
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -64,6 +65,14 @@ def network(window: Window) -> LinkStatuses:
         for member, one in statuses(window).items()
     )
     return window.network if inputs == window.network.inputs else _advanced(window, inputs)
+
+
+def direction_evidence(window: Window, sender: str, receiver: str) -> Evidence:
+    """Return the status of a direction as the evidence of a finding."""
+    one = network(window).direction(sender, receiver)
+    says = one.sign.value.format(sender=window.label(sender), receiver=window.label(receiver))
+    value = 0.0 if one.is_silent or one.sign is LinkSign.ONE_STREAM_STALLS else "growing"
+    return window.evidence(receiver, PEER_RECEIVED_BYTES, value, name="received_from", says=says)
 
 
 def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:

@@ -12,11 +12,11 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.links import RUNBOOK, has_unacknowledged_entries
 from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
-from etcdscope.detect.status.links import network
+from etcdscope.detect.status.links import direction_evidence, network
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.links import Direction, Link, LinkSign, LinkState, both_ways, link_of
+from etcdscope.model.links import Direction, Link, LinkState, both_ways, link_of
 from etcdscope.model.signal import ACTIVE_PEERS, PEER_RECEIVED_BYTES, PROGRESS_MATCH, RAFT_COMMIT
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and
@@ -162,13 +162,6 @@ def _reach_both(window: Window, link: Link) -> str | None:
 
 def _named(window: Window, member: str) -> str:
     return f"{'leader ' if member == leader(window) else ''}{window.label(member)}"
-
-
-def direction_evidence(window: Window, sender: str, receiver: str) -> Evidence:
-    one = network(window).direction(sender, receiver)
-    says = one.sign.value.format(sender=window.label(sender), receiver=window.label(receiver))
-    value = 0.0 if one.is_silent or one.sign is LinkSign.ONE_STREAM_STALLS else "growing"
-    return window.evidence(receiver, PEER_RECEIVED_BYTES, value, name="received_from", says=says)
 
 
 def _unacknowledged_entries_evidence(window: Window, member: str, leader_id: str) -> Evidence:

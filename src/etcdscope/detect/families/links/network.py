@@ -39,10 +39,9 @@ from etcdscope.detect.facts.replication import (
 from etcdscope.detect.facts.round_trips import MIN_READ_SAMPLES, ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receives_less
-from etcdscope.detect.families.links.cuts import direction_evidence
 from etcdscope.detect.observed import observed
 from etcdscope.detect.status.delays import stalls_of
-from etcdscope.detect.status.links import network
+from etcdscope.detect.status.links import direction_evidence, network
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.transitions import MAX_STALL_SECONDS
 from etcdscope.detect.traits import Trait
