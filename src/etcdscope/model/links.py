@@ -119,6 +119,11 @@ class LinkStatuses(Struct, frozen=True):
         signs = {one.sign for (_, to), one in self.directions.items() if to == member}
         return bool(signs) and signs <= {LinkSign.NOTHING_ARRIVES, LinkSign.KEEPALIVES_MISSING}
 
+    def is_missed_by_all(self, member: str) -> bool:
+        """Return whether each peer misses its messages, or the keepalives of somebody."""
+        own = [(to, one) for (sender, to), one in self.directions.items() if sender == member]
+        return len(own) > 1 and all(one.is_silent or to in self.short_of_peers for to, one in own)
+
     def is_tie(self, now: float) -> bool:
         """Return whether some links are cut, and waiting has not shown which."""
         return now - self.in_doubt_since >= MIN_TIE_SECONDS

@@ -133,8 +133,8 @@ def _voters(window: Window) -> VitalSign:
         return VitalSign("voters", "unknown", reason, METRICS_REMEDY if fixable else "")
     if unproven := [voter.id for voter in window.voters if is_unproven(window, voter.id)]:
         reason = f"no recent read shows that {window.labels(unproven)} can serve clients in time"
-        is_ours = may_poll_less(window) and len(unproven) == total
-        excuse = ", since etcdscope itself runs late" if is_ours else ""
+        link = "since" if len(unproven) == total else "and"  # else the member may be at fault
+        excuse = f", {link} etcdscope itself runs late" if may_poll_less(window) else ""
         return VitalSign("voters", "unknown", reason + excuse)
     return VitalSign("voters", "good", f"{total} of {total} present")
 

@@ -140,6 +140,8 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              seconds after an unreachable member was removed.
     """
     lossy = {**_stalling_links(window, limits), **_lagging_links(window, limits)}
+    blocked = network(window).blame.port_blocked
+    lossy = {link: evidence for link, evidence in lossy.items() if blocked not in link}
     members = [m.id for m in window.members if _loses_on_all_links(window, m.id, lossy, limits)]
     for member in members:
         own = [evidence for link, evidence in lossy.items() if member in link]
@@ -392,6 +394,8 @@ def _bursty_replication_evidence(
     window: Window, leader_id: str, member: str, lag: ReplicationLag
 ) -> Evidence | None:
     is_bursty = window.now - lag.since >= 1.0 and _advances_in_bursts(window, lag)
+    if not lag.advanced_at and any(map(network(window).is_missed_by_all, (leader_id, member))):
+        return None  # its peer port may be blocked
     if not is_bursty or not _has_fast_fsyncs(window, member, lag.since):
         return None
     return window.evidence(
@@ -402,7 +406,7 @@ def _bursty_replication_evidence(
         name="replication_delay",
         unit=Unit.SECONDS,
         says=f"{window.label(member)} lags {lag.seconds:.1f} s"
-        + (" and catches up in bursts" if lag.advanced_at else ", although heartbeats arrive"),
+        + (" and catches up in bursts" if lag.advanced_at else ", although packets still arrive"),
     )
 
 
@@ -521,8 +525,6 @@ def _packets_keep_arriving(
     )
     directions = [[step for step in steps if step.increase] for steps in received if steps]
     byte_arrivals = [step.end for steps in directions for step in steps if step.start >= lag.since]
-    if not lag.advanced_at and any(not s or s[-1].start < lag.since for s in directions):
-        return False  # one direction may be cut
     arrivals = sorted((*lag.advanced_at, *byte_arrivals))
     if (
         not arrivals
