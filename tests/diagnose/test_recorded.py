@@ -171,6 +171,21 @@ def test_a_blocked_peer_port_is_named_and_the_steps_test_that_port():
 
 
 @pytest.mark.replay
+def test_the_last_reported_verdict_does_not_say_quorum_lost_once_it_is_back():
+    replayer, said = Replayer({}), set()
+    for evaluation in open_recording(RECORDED / "quorum-returns-without-one-member.recording"):
+        replayer.evaluate(evaluation)
+        if (state := replayer.state).reported:
+            present = (
+                one.sentence.partition("Before:")[0] for one in (state.verdict, state.reported)
+            )
+            said.add(tuple("Quorum lost" in sentence for sentence in present))
+
+    assert (True, True) in said
+    assert (False, True) not in said
+
+
+@pytest.mark.replay
 def test_the_quorum_stays_lost_while_the_survivors_are_cut_off_from_each_other():
     replayer = Replayer({})
     for evaluation in open_recording(RECORDED / "survivors-are-cut-from-each-other.recording"):

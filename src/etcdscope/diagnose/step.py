@@ -307,7 +307,7 @@ def _is_unexplained(state: State, current: Verdict, catalog: Mapping[str, Detect
 
 
 def _has_outage(state: State) -> bool:
-    return any(one.cause in OUTAGE and not one.recovering for one in state.incidents)
+    return any(o.incident.cause in OUTAGE and not o.cause_is_over for o in state.tracking.open)
 
 
 def _should_report(state: State, window: Window, current: Verdict) -> bool:
