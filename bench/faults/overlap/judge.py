@@ -103,7 +103,7 @@ def _score(run: Run, final: Answer, sampled: Sequence[Answer], said: Sequence[An
     blamed = (blame for answer in said for blame in blames(answer, run.faults, clients))
     healthy = [one for one in sampled if one.level == "ok" and clients.failing(one.at)]
     too_low = [one for one in sampled if not _level_agrees(one, clients)]
-    lost = (one for one in sampled if "Quorum lost" in one.summary)
+    lost = (one for one in sampled if "Quorum lost" in one.summary.partition("Before:")[0])
     too_grave = [one.at - run.faults[0].at for one in lost if clients.mostly_succeed(one.at)]
     broken = {
         "false-healthy": _describe(healthy, run, clients),
