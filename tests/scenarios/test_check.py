@@ -57,7 +57,7 @@ def faults() -> Iterator[tuple[str, str]]:
 
 FAULTS = dict(faults())
 # CI runs these, and `make test-live` the others.
-SAMPLE = ("apiserver-", "kube", "node-", "leader-", "membership-", "liveness-", "slow-")
+SAMPLE = ("apiserver-", "etcd-", "kube", "node-", "leader-", "membership-", "liveness-", "slow-")
 NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 
 

@@ -386,12 +386,18 @@ def _longer_timeout(state: State, observe: float) -> float | None:
         return REQUESTS_TIMEOUT
     if not is_critical and _awaits_peers(state):
         return LINK_TIMEOUT
+    timeout = _kubernetes_timeout(state) or symptom_timeout(state, observe)
+    return timeout or (STORED_HASHES_TIMEOUT if stored_hashes_pending(state.window) else None)
+
+
+def _kubernetes_timeout(state: State) -> float | None:
     if decryption_in_doubt(state.window):
         return DECRYPTION_TIMEOUT
+    if _awaits_a_write(state):
+        return WRITE_TIMEOUT
     if "apiservers" in _unexplained_signs(state) or _etcd_may_be_the_cause(state):
         return KUBERNETES_TIMEOUT  # a refused connection is tried again
-    timeout = WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state, observe)
-    return timeout or (STORED_HASHES_TIMEOUT if stored_hashes_pending(state.window) else None)
+    return None
 
 
 def _etcd_may_be_the_cause(state: State) -> bool:
