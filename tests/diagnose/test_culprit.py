@@ -125,8 +125,8 @@ def test_a_busy_process_that_does_no_harm_is_not_reported(member, stalls):
     assert "indexer" not in repr(findings(wal_fsync_slow, seen))
 
 
-@pytest.mark.parametrize(("from_memory", "blamed"), [(0.002, False), (0.03, True)])
-def test_a_member_that_answers_quickly_from_memory_does_not_wait_for_a_core(from_memory, blamed):
+@pytest.mark.parametrize(("from_memory", "blamed"), [(0.002, False), (0.03, False), (0.15, True)])
+def test_a_member_that_answers_far_faster_than_it_syncs_waits_for_its_disk(from_memory, blamed):
     answers = dict.fromkeys((s.STATUS_SECONDS, s.RAFT_STATUS_SECONDS), [from_memory] * 6)
 
     found = findings(cpu_starved, SLOW | answers | cores(Consumer(INDEXER, 1.9)))

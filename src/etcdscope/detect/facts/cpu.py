@@ -54,6 +54,9 @@ OUTLIER_MIN_RESPONSE_SECONDS = 0.1
 OUTLIER_FACTOR = 5.0
 OUTLIER_MIN_RESPONSES = 6
 OUTLIER_MIN_DURATION_SECONDS = 4.0
+# An fsync waits for a core no more often than a response from memory does, so a lack of CPU cannot
+# make it this many times slower than such a response.
+DISK_BOUND_FACTOR = 4.0
 
 
 class ResponseTimes(Struct, frozen=True):
@@ -190,7 +193,16 @@ def fsync_waits_for_cpu(window: Window, member: str) -> float | None:
         return None
     fsync = Measurements(window, member).mean(WAL_FSYNC, over=RESPONSE_LOOKBACK_SECONDS)
     is_slow = fsync and fsync.value > FSYNC_SLOW_SECONDS and may_respond_slowly(window, member)
-    return fsync.value if fsync and is_slow else None
+    return fsync.value if fsync and is_slow and not _is_disk_bound(window, member) else None
+
+
+def _is_disk_bound(window: Window, member: str) -> bool:
+    """Return whether the member's fsyncs are far slower than a wait for a core can explain."""
+    at_worst = response_times(window, member, at_worst=True)
+    fsync = Measurements(window, member).mean(WAL_FSYNC, over=RESPONSE_LOOKBACK_SECONDS)
+    if at_worst is None or not fsync:
+        return False
+    return fsync.value > max(DISK_BOUND_FACTOR * at_worst.median, FSYNC_SLOW_SECONDS)
 
 
 @cached_per_window
@@ -204,6 +216,8 @@ def starved_on_host(window: Window, member: str) -> tuple[ResourceUse, float] | 
         return None
     at_worst = response_times(window, member, at_worst=True)
     if at_worst and at_worst.slow_ratio < SLOW_RESPONSE_RATIO / 2:
+        return None
+    if _is_disk_bound(window, member):
         return None
     over = max(2 * RESPONSE_LOOKBACK_SECONDS, STALE_AFTER_SCRAPES * window.interval)
     from_memory = median(debug_vars_times(window, member) or [0.0])

@@ -131,7 +131,8 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   A cgroup limit, a noisy neighbour, or CPU steal time. etcd's own log blames a slow disk
              ("likely overloaded from slow disk"), which is wrong.
     Not:     a delay under 40 ms without throttling. With a slow disk or large reads it is their
-             symptom, and otherwise a note, unless reads through the member take over 100 ms.
+             symptom, and otherwise a note, unless reads through the member take over 100 ms. Nor
+             fsyncs that take four times as long as answers from memory, however busy the host is.
     """
     check = _check_not_recovered if limits.hysteresis_applied else _check_response_times
     findings = {finding.subject.name: finding for finding in check(window, limits)}
