@@ -32,6 +32,9 @@ WORDS = {
     "grant": r"grants?|leases?",
 }
 FAILURE = r"fail|refus|reject|cancel|denie|cannot"
+STATED_SHARE = re.compile(
+    r"(\d+) % of the (read|write|login)s(?: have failed for (?:(\d+) min ?)?(?:(\d+) s)?)?"
+)
 # The gateway needs much CPU for large values.
 RATES = {ValuesTooLarge: 0.5}
 CASES = [
@@ -80,8 +83,10 @@ def assert_confirmed(message, application, since):
     for kind in named & {"read", "write", "watch"}:
         share = failed_share(application, {kind}, since, message.at)
         assert share != 0, f"every {kind} has succeeded:\n{message}"
-    for percent, kind in re.findall(r"(\d+) % of the (read|write|login)s", str(message)):
-        share = failed_share(application, {kind}, since, message.at) or 0
+    for percent, kind, minutes, seconds in STATED_SHARE.findall(str(message)):
+        stated_seconds = 60 * int(minutes or 0) + int(seconds or 0)
+        began = message.at - stated_seconds if stated_seconds else since
+        share = failed_share(application, {kind}, began, message.at) or 0
         assert abs(int(percent) / 100 - share) <= 0.25, f"{share:.0%} have failed:\n{message}"
     harmless = r"(clients|requests|users) are (not affected|served)"
     assert not re.search(harmless, str(message), re.IGNORECASE), str(message)

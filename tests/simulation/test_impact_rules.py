@@ -157,7 +157,7 @@ def test_an_outage_stays_one_across_a_restart_of_the_agent(tmp_path):
     availability = asyncio.run(reported())
     down, unseen = map(availability.seconds, (ServiceState.UNAVAILABLE, ServiceState.NOT_OBSERVED))
     _, (_, text) = told(run)
-    assert f"etcd could not save changes for {down:.0f} s." in text
+    assert f"etcd could not save changes for at least {down:.0f} s." in text
     assert f"etcdscope did not observe the cluster for {unseen:.0f} s." in text
     assert unseen >= 20
     assert down + unseen == pytest.approx(70, abs=3)
