@@ -109,7 +109,8 @@ async def test_a_stalled_proxy_is_not_blamed_on_etcd(plane, proxy):
         incident = await reported(plane)
 
     assert incident["summary"].endswith("cannot reach etcd, which is healthy")
-    asks_directly = f"kubectl --kubeconfig {plane.kubeconfig} --server https://127.0.0.1:"
+    kubectl = f"kubectl --kubeconfig {plane.kubeconfig} --context lab"
+    asks_directly = f"{kubectl} --server https://127.0.0.1:"
     assert incident["runbook"][0]["run"].startswith(asks_directly)
 
 

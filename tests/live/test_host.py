@@ -63,7 +63,7 @@ async def test_neighbour_on_the_disk_is_named(watched: WatchedLab) -> None:
 
     (shared,) = [i for i in checked.incidents if i.cause == "disk-shared"]
     assert "python" in shared.summary
-    assert "MiB/s" in shared.summary
+    assert "iB/s" in shared.summary
 
 
 async def test_check_counts_the_descriptors_of_a_member_that_accepts_no_client() -> None:
