@@ -137,3 +137,14 @@ def test_a_watch_was_cancelled_if_nothing_else_explains_a_response(
     }
 
     assert lasting_failures(6, signals) == expected
+
+
+def test_the_progress_of_watchers_that_have_just_reconnected_is_no_cancellation():
+    signals = {
+        WATCH_REQUESTS: counter_of([0, 60, 20, 20, 20, 20]),
+        WATCH_RESPONSES: counter_of([0, 60, 80, 80, 80, 80]),
+        EVENTS_SENT: counter_of([0] * 6),
+        WATCHERS: counter_of([0, 60, 0, 0, 0, 0], start=0.0),
+    }
+
+    assert lasting_failures(6, signals) == {}

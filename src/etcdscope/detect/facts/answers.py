@@ -198,9 +198,11 @@ def _watch_steps(window: Window, member: str) -> list[_Step]:
         _increases(window, member, signal)
         for signal in (WATCH_REQUESTS, WATCH_RESPONSES, EVENTS_SENT)
     )
-    watchers = min(window.numbers(member, WATCHERS, over=LOOKBACK_SECONDS), default=0.0)
+    counts = window.samples(member, WATCHERS, over=LOOKBACK_SECONDS)
     result = []
     for span, requests in asked.items():
+        # A member that has just started has no watchers until its clients have reconnected.
+        watchers = max((one.value for one in counts if span[0] <= one.at <= span[1]), default=0.0)
         progress = watchers * (span[1] - span[0]) / PROGRESS_NOTIFY_SECONDS
         unexplained = sent.get(span, 0.0) - requests - events.get(span, 0.0) - progress
         cancelled = min(max(unexplained, 0.0), requests)
