@@ -18,6 +18,8 @@ from etcdscope_lab.kubeadm.node import KubeadmNode
 
 # Kubernetes needs 50 s to mark a node, and a warning waits another minute.
 MESSAGE_DEADLINE_S = 180
+# A name such as DATA_DIR, unless it is a variable of the shell.
+PLACEHOLDER = r"(?<!\$\{)\b[A-Z]+_[A-Z]+\b(?!=)"
 # A workstation does not see the processes of the nodes.
 WORKSTATION = ("unshare", "--pid", "--kill-child", "--mount-proc")
 
@@ -56,7 +58,7 @@ class OnCall:
     def _receive_message(self, body: dict[str, Any]) -> None:
         self.unread.append(ChatMessage.from_slack(body))
         self.log(f"chat: {self.unread[-1]}")
-        self.expect(not self.unread[-1].matches(r"\b[A-Z]+_[A-Z]+\b"), "the chat got a placeholder")
+        self.expect(not self.unread[-1].matches(PLACEHOLDER), "the chat got a placeholder")
 
     def expect(self, holds: object, complaint: str) -> None:
         if not holds:

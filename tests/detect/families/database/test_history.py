@@ -1,7 +1,7 @@
 """Old revisions, and who compacts them."""
 
 import pytest
-from tests.detect.windows import Signals, ago, found, window
+from tests.detect.windows import NOW, Signals, ago, found, look, window
 
 from etcdscope.detect.families.database.history import compaction_stalled
 from etcdscope.model.signal import (
@@ -11,7 +11,8 @@ from etcdscope.model.signal import (
     CURRENT_REVISION_LONG,
     KEYS,
 )
-from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
+from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_PODS, KUBERNETES
+from etcdscope.model.source import SourceName
 from etcdscope.model.values.kubernetes import APISERVER, StaticPod
 
 
@@ -76,3 +77,16 @@ def test_api_servers_compact_every_five_minutes_by_default(seen, minutes, flag, 
     finds = found(compaction_stalled, window({"m1": revisions, KUBERNETES: {KUBE_PODS: (pod,)}}))
 
     assert finds == [("cluster", "warning")] * warns
+
+
+@pytest.mark.parametrize(("uptimes", "warns"), [((3, 8), False), ((3, 16), True)])
+def test_restarts_of_all_api_servers_postpone_the_compaction(uptimes, warns):
+    polls = [look(SourceName.APISERVER, name) for name in ("api-1", "api-2")]
+    servers = {
+        poll.endpoint: {APISERVER_START: NOW - 60.0 * minutes}
+        for poll, minutes in zip(polls, uptimes, strict=True)
+    }
+
+    seen = window({"m1": compacting(5, stopped=20), **servers}, targets=polls)
+
+    assert found(compaction_stalled, seen) == [("cluster", "warning")] * warns

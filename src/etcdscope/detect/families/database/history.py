@@ -21,6 +21,7 @@ from etcdscope.model.signal import (
     Signal,
     Unit,
 )
+from etcdscope.model.signal_kubernetes import APISERVER_START
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import APISERVER
@@ -75,7 +76,7 @@ def compaction_stalled(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  etcd_debugging_mvcc_{current_revision,compact_revision,keys_total}.
     Means:   The API server's compactor fails, or automatic compaction is off.
     Not:     an idle cluster, which has no new revisions; a long retention, which has its own
-             interval.
+             interval; API servers that have all restarted within the last three intervals.
     """
     if not window.evaluable_members:
         return
@@ -92,9 +93,8 @@ def compaction_stalled(window: Window, limits: Limits) -> Iterator[Finding]:
     age = window.now - since
     if interval := _expected_interval(window, compactions):
         usual_peak = max((peak for _, peak in compactions), default=0.0)
-        if age > limits["late_by"] * interval and retained > max(
-            limits["times_usual"] * usual_peak, limits["least"]
-        ):
+        is_overdue = min(age, _longest_apiserver_uptime(window)) > limits["late_by"] * interval
+        if is_overdue and retained > max(limits["times_usual"] * usual_peak, limits["least"]):
             yield _stalled_finding(window, member, (age, interval), (retained, usual_peak))
         return
     keys = window.number(member, KEYS)
@@ -105,6 +105,12 @@ def compaction_stalled(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     if retained > MIN_REVISIONS_PER_KEY * max(keys, 1.0):
         yield _never_compacted_finding(window, member, retained, keys, age)
+
+
+def _longest_apiserver_uptime(window: Window) -> float:
+    """An API server first compacts two intervals after its start, so restarts postpone that."""
+    starts = (window.numbers(one, APISERVER_START, over=inf) for one in apiservers(window))
+    return max((window.now - known[-1] for known in starts if known), default=inf)
 
 
 def _expected_interval(window: Window, compactions: list[tuple[float, float]]) -> float:
