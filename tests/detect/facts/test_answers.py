@@ -139,12 +139,19 @@ def test_a_watch_was_cancelled_if_nothing_else_explains_a_response(
     assert lasting_failures(6, signals) == expected
 
 
-def test_the_progress_of_watchers_that_have_just_reconnected_is_no_cancellation():
+@pytest.mark.parametrize(
+    ("progress", "new_watchers"),
+    [
+        pytest.param([0, 0, 60, 60, 60, 60], [0, 60, 0, 0, 0, 0], id="they have just reconnected"),
+        pytest.param([0, 20, 70, 70, 70, 70], [60, 0, 0, 0, 0, 0], id="it comes unevenly"),
+    ],
+)
+def test_the_progress_of_watchers_is_no_cancellation(progress, new_watchers):
     signals = {
-        WATCH_REQUESTS: counter_of([0, 60, 20, 20, 20, 20]),
-        WATCH_RESPONSES: counter_of([0, 60, 80, 80, 80, 80]),
+        WATCH_REQUESTS: counter_of([20] * 6),
+        WATCH_RESPONSES: counter_of([20 + sent for sent in progress]),
         EVENTS_SENT: counter_of([0] * 6),
-        WATCHERS: counter_of([0, 60, 0, 0, 0, 0], start=0.0),
+        WATCHERS: counter_of(new_watchers, start=0.0),
     }
 
     assert lasting_failures(6, signals) == {}

@@ -7,6 +7,7 @@ longer.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -199,13 +200,16 @@ def _watch_steps(window: Window, member: str) -> list[_Step]:
         for signal in (WATCH_REQUESTS, WATCH_RESPONSES, EVENTS_SENT)
     )
     counts = window.samples(member, WATCHERS, over=LOOKBACK_SECONDS)
-    result = []
+    result, unsent_progress = [], inf
     for span, requests in asked.items():
         # A member that has just started has no watchers until its clients have reconnected.
         watchers = max((one.value for one in counts if span[0] <= one.at <= span[1]), default=0.0)
-        progress = watchers * (span[1] - span[0]) / PROGRESS_NOTIFY_SECONDS
-        unexplained = sent.get(span, 0.0) - requests - events.get(span, 0.0) - progress
-        cancelled = min(max(unexplained, 0.0), requests)
+        # All watchers may get their progress at once, so up to one round carries over.
+        progress = min(unsent_progress, watchers)
+        progress += watchers * (span[1] - span[0]) / PROGRESS_NOTIFY_SECONDS
+        further = max(sent.get(span, 0.0) - requests - events.get(span, 0.0), 0.0)
+        unsent_progress = max(progress - further, 0.0)
+        cancelled = min(max(further - progress, 0.0), requests)
         failed = {f"etcdserverpb.Watch/Watch/{WATCH_CANCELLED}": cancelled} if cancelled else {}
         result.append(_Step(*span, max(requests - cancelled, cancelled), failed))
     return result
