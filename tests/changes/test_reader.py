@@ -3,6 +3,7 @@
 import asyncio
 import json
 import time
+import tracemalloc
 from datetime import UTC, datetime
 
 import pytest
@@ -22,6 +23,7 @@ from etcdscope.sources.registry.deletion_history import DeletionSearch
 from etcdscope.sources.registry.reader import old_values
 from etcdscope.sources.registry.reader.events import EventScan
 from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.reader.pace import IN_AGENT
 from etcdscope_lab.access import caller_of, flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 
@@ -179,3 +181,21 @@ async def test_rewrites_that_keep_their_old_times_do_not_hide_what_came_before()
 
     assert (found.complete, found.writes, found.deletions) == (True, 2_101, 1)
     assert [one.key for one in history.deletions] == [STUCK]
+
+
+@pytest.mark.parametrize("version", ["3.4", "3.5"])
+async def test_the_agent_reads_large_values_without_holding_them_all(version):
+    async with Lab.start(LabSpec(1, version, "loopback")) as lab, caller_of(lab) as caller:
+        for _ in range(48):
+            await caller.unary("KV", "Put", key=b"/fill", value=bytes(1 << 20))
+        reader = MemberReader.of(caller, SystemClock(), IN_AGENT)
+
+        tracemalloc.start()
+        try:
+            sizes = await EventScan(reader, 1, 49, lambda event: len(event.kv.value)).read()
+            _, peak = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+
+    assert sizes == [1 << 20] * 48
+    assert peak < IN_AGENT.batch_bytes

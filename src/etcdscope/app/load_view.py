@@ -22,9 +22,9 @@ from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes
 from etcdscope.sources.registry.reader.history import HistoryTail
 from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
-from etcdscope.sources.registry.reader.pace import ReadLimits
+from etcdscope.sources.registry.reader.pace import IN_AGENT
 
-_LIMITS: Final = ReadLimits(rate=50e6)
+_LIMITS: Final = replace(IN_AGENT, rate=50e6)
 _MAX_CHANGES: Final = 120_000
 _KEPT_SECONDS: Final = 60.0  # after the last request
 _ABANDONED_SECONDS: Final = 15.0  # a read ends this long after the last request

@@ -50,6 +50,7 @@ class MessageStream:
 
     A slow reader slows the server down. The iteration ends only if the server reports success;
     any other end raises EtcdError. ``idle_seconds``: the longest wait for more data.
+    ``max_bytes``: the size of the largest message that is accepted.
     """
 
     def __init__(
@@ -64,7 +65,7 @@ class MessageStream:
         self._connection = connection
         self._method = method
         self._address = address
-        self._max_bytes = max_bytes
+        self.max_bytes = max_bytes
         self._counts = counts or CallCounts()
         self._inbox = _Inbox(duplex=method.duplex)
 
@@ -119,7 +120,7 @@ class MessageStream:
     async def wait(self) -> int:
         """Wait for a complete message and return its size with the prefix, or 0 at the end."""
         inbox = self._inbox
-        with as_etcd_errors(self._address, self._max_bytes):
+        with as_etcd_errors(self._address, self.max_bytes):
             while not (size := self._buffered_message_size()) and not inbox.ended:
                 await self._wait_for_data()
             if size:
@@ -137,7 +138,7 @@ class MessageStream:
             return 0
         if data[0]:
             raise ValueError("its answer is not a plain message")
-        if (length := int.from_bytes(data[:PREFIX_BYTES])) > self._max_bytes:
+        if (length := int.from_bytes(data[:PREFIX_BYTES])) > self.max_bytes:
             raise LongAnswerError
         return PREFIX_BYTES + length if len(data) >= PREFIX_BYTES + length else 0
 

@@ -40,6 +40,7 @@ from etcdscope.model.values.deletion import (
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.places import is_kubernetes_key
 from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
+from etcdscope.sources.registry.reader.pace import IN_AGENT
 from etcdscope.sources.registry.source import least_busy
 
 _REQUEST_TIMEOUT_SECONDS, _COMPARISON_TIMEOUT_SECONDS = 5.0, 20.0
@@ -196,7 +197,7 @@ class DeletionSource:
         fillers = filler_prefixes(window, drop)
         comparison = partial(KeyComparison, clock=self._clock, keys_only=keys_only, fillers=fillers)
         async with self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client:
-            reader = MemberReader(client, self._clock)
+            reader = MemberReader(client, self._clock, IN_AGENT)
             async with asyncio.timeout(_COMPARISON_TIMEOUT_SECONDS):
                 if member != drop.member:
                     await reader.current_revision()  # it may not have applied the deletion yet

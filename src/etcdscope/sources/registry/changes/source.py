@@ -19,6 +19,7 @@ from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.changes.latest import READ_SECONDS, Budget, latest_changes
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.reader.pace import IN_AGENT
 
 # The member already has a problem, so it sends at most about this much.
 _BUDGET: Final = Budget(32e6, 2_000)
@@ -80,7 +81,7 @@ class ChangesSource:
     async def _read(self, member: str, poll: Poll) -> Reading:
         try:
             async with asyncio.timeout(READ_SECONDS), self._connect(member) as caller:
-                reader = MemberReader.of(caller, self._clock)
+                reader = MemberReader.of(caller, self._clock, IN_AGENT)
                 summary = await latest_changes(reader, self._window(), self._clock, _BUDGET)
         except EtcdError as error:
             return poll.failed(error)

@@ -23,6 +23,7 @@ from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.changes.latest import READ_SECONDS, Budget, latest_changes
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.reader.pace import IN_AGENT
 
 _BUDGET: Final = Budget(8e6, 1_000)
 # A surge writes this multiple of the usual bytes per second, and at least this many.
@@ -118,7 +119,7 @@ class WritersSource:
         if not (self._is_due and (member := member_to_read(self._window()))):
             return ()
         async with asyncio.timeout(READ_SECONDS), self._connect(member) as caller:
-            reader = MemberReader.of(caller, self._clock)
+            reader = MemberReader.of(caller, self._clock, IN_AGENT)
             summary = await latest_changes(reader, self._window(), self._clock, _BUDGET)
         has_changes = summary.writes or summary.deletions
         return [Observation(CHANGES, replace(summary, of=member))] if has_changes else ()

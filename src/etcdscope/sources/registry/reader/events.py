@@ -7,7 +7,7 @@ that lag, so each 1,000 revisions get a watch of their own, and all are cancelle
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from itertools import chain
 from typing import Final, Generic, TypeVar
@@ -194,13 +194,15 @@ def _up_to(events: Sequence[Message], last: int) -> Iterator[Message]:
 
 @asynccontextmanager
 async def _watching(
-    reader: MemberReader, request: object, lagging: int = 0
+    reader: MemberReader, request: Mapping[str, object], lagging: int = 0
 ) -> AsyncIterator[MessageStream]:
     watches = reader.caller.counts.history_watches
     watches["opened"] += lagging
     try:
         async with reader.caller.stream("Watch", "Watch", create_request=request) as stream:
             stream.idle_seconds = _IDLE_SECONDS
+            if reader.limits.batch_bytes and not request.get("fragment"):
+                stream.max_bytes = reader.limits.batch_bytes
             yield stream
     finally:
         watches["closed"] += lagging

@@ -18,16 +18,21 @@ class ReadLimits(Struct, frozen=True):
     ``page_keys``, ``page_bytes``: the most keys in a page, and its target size.
     ``concurrency``: the number of pages that a count has in flight.
     ``rate``: bytes per second. With 0, the reader never pauses.
+    ``batch_bytes``: a larger batch of events is requested again, in fragments. 0 is the limit of
+    every response.
     """
 
     page_keys: int = 2_000
     page_bytes: int = 1 << 20
     concurrency: int = 1
     rate: float = 200e6
+    batch_bytes: int = 0
 
 
 # With two pages in flight, etcd reads one while the other is transferred or counted.
 UNLIMITED: Final = ReadLimits(page_bytes=4 << 20, concurrency=2, rate=0.0)
+# A response takes three times its size while it is decoded, and the agent's pod has 256 MiB.
+IN_AGENT: Final = ReadLimits(batch_bytes=16 << 20)
 
 
 class Pace:
