@@ -17,4 +17,4 @@ configMapGenerator:
     files: [etcdscope.toml]
 images:
   - name: etcdscope
-    newTag: 0.6.0
+    newTag: 0.7.0
