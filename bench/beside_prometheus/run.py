@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import sys
 import time
 from asyncio.subprocess import Process
 from collections import Counter
@@ -42,6 +43,9 @@ START_SECONDS: Final = 150.0
 # No step of a row may keep the run from ending.
 BEGIN_SECONDS: Final = 300.0
 SAMPLE_SECONDS: Final = 15.0
+# One slow request can keep an alert pending for the five minutes over which its rule looks back.
+SETTLE_SECONDS: Final = 330.0
+SHIFTED: Final = (sys.executable, "-m", "bench.beside_prometheus.shifted")
 
 
 @dataclass
@@ -96,14 +100,16 @@ class Site:
                 await self.row.prepare(self.lab)
             self.stack.push_async_exit(stack.pop_all())
 
-    async def start_agent(self, receiver: str) -> None:
+    async def start_agent(self, receiver: str, shift: float) -> None:
+        """Start the agent, with its polls later by the fraction ``shift`` of a scrape interval."""
+        program = (*SHIFTED, str(shift)) if shift else (ETCDSCOPE,)
         address, log = free_address(), self.folder / "agent.log"
         recording = self.folder / "agent.recording"
         recording.unlink(missing_ok=True)  # of a start that failed
         prefix = beside(self.lab, HOSTED_MEMBER) if self.row.setting == "host" else OWN_PROCESSES
         endpoints = ("--endpoints", ",".join(self.lab.endpoints))
         argv = (
-            *(*prefix, ETCDSCOPE, "serve", "--listen", address),
+            *(*prefix, *program, "serve", "--listen", address),
             *(await self.stand.agent_flags() if self.stand else endpoints),
             *("--slack", f"{receiver}/{chat_of(self.trial.cluster)}"),
             *("--record", str(recording)),
@@ -118,6 +124,7 @@ class Site:
         """Begin the fault or event, and watch the cluster until the window ends."""
         trial, lab = self.trial, self.lab
         await asyncio.sleep(after_seconds)
+        await self._until_nothing_is_pending(prometheus)
         trial.states.append(await read_state(lab, self.stand))
         trial.pending_before = await prometheus.pending(trial.cluster)
         async with asyncio.timeout(BEGIN_SECONDS):
@@ -138,6 +145,13 @@ class Site:
         trial.ended = end
         await self._check_monitors(prometheus)
         trial.pending_after = await prometheus.pending(trial.cluster)
+
+    async def _until_nothing_is_pending(self, prometheus: Prometheus) -> None:
+        """Wait for alerts whose hold time began before the fault. The report names what remains."""
+        for _ in range(round(SETTLE_SECONDS / SAMPLE_SECONDS)):
+            if not await prometheus.pending(self.trial.cluster):
+                return
+            await asyncio.sleep(SAMPLE_SECONDS)
 
     async def _check_monitors(self, prometheus: Prometheus) -> None:
         """Silence counts only if the monitor was at work."""
@@ -174,7 +188,8 @@ async def run_rows(rows: Sequence[Row], run: Run, programs: Programs, folder: Pa
         by_effort = sorted(sites, key=lambda site: site.row.prepare is None)
         started = await _start(by_effort, Site.start_cluster)
         say("starting the monitors")
-        await _start(started, lambda site: site.start_agent(receiver))
+        shifts = {row.id: position / len(rows) for position, row in enumerate(rows)}
+        await _start(started, lambda site: site.start_agent(receiver, shifts[site.row.id]))
         ready = [site for site in sites if not site.trial.error]
         if not ready:
             return
