@@ -63,7 +63,7 @@ persistence:
   size: 2Gi # the history of a three-member cluster takes 0.5 GB
   storageClass: "" # empty selects the default storage class
 
-# Monitoring a healthy three-member cluster takes 89 MB and 1.1 % of a core (docs/benchmarks.md). A fault takes
+# Monitoring a healthy three-member cluster takes 94 MB and 0.5 % of a core (docs/benchmarks.md). A fault takes
 # many times that CPU, hence the request. There is no CPU limit, because throttling delays detection.
 resources:
   requests: {cpu: 200m, memory: 192Mi}
