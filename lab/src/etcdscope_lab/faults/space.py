@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from math import ceil
 from typing import Final
 
 from etcdscope_lab import queries
@@ -18,6 +19,7 @@ SNAPSHOT_REQUEST: Final = (
     b"Content-Type: application/json\r\nContent-Length: 2\r\n\r\n{}"
 )
 NO_SPACE: Final = "database space exceeded"
+COMMIT_S: Final = 0.3  # etcd commits its backend every 100 ms
 
 
 # A slow member may activate its alarm up to a second later.
@@ -48,10 +50,13 @@ async def quota_near(on: Injection) -> None:
     limit = await _small_quota(on)
     on.undo.push_async_callback(_reclaim, on)
     filling = _Filling(on)
-    while await filling.size() < on.number("share") * limit:
-        if await filling.put():
-            raise LabError("quota-near: the quota is full already; choose a smaller share")
-    on.begins()
+    # The size is that of the last commit, and a fast machine writes megabytes between two commits.
+    while (missing := on.number("share") * limit - await filling.size()) > 0:
+        for _ in range(ceil(missing / 2 / filling.value_bytes)):
+            if await filling.put():
+                raise LabError("quota-near: the quota is full already; choose a smaller share")
+        on.begins()
+        await asyncio.sleep(COMMIT_S)
 
 
 @fault("fragment", target="", bytes=32 * MIB)
@@ -186,7 +191,7 @@ async def _delete_and_compact(on: Injection) -> None:
     except LabError as error:
         if "has been compacted" not in str(error):  # already compacted
             raise
-    await asyncio.sleep(0.3)  # the next backend commits, every 100 ms, free the pages
+    await asyncio.sleep(COMMIT_S)  # the next commits free the pages
 
 
 async def _reclaim(on: Injection) -> None:
