@@ -1,7 +1,7 @@
 """Detects CPU starvation from the latency of requests that a member serves from memory."""
 
 from math import inf
-from statistics import median, median_low
+from statistics import fmean, median, median_low
 
 from msgspec import Struct
 
@@ -31,7 +31,7 @@ from etcdscope.model.usage import CPU, DISK, ResourceUse
 # only a few milliseconds in every 100 (the kernel's cfs_period).
 SLOW_RESPONSE_SECONDS = 0.015
 RESPONSE_LOOKBACK_SECONDS = 5.0
-# With a slow disk half of the Status calls wait for the backend; /debug/vars never does.
+# With a slow disk, half or all of the Status calls wait for the backend; /debug/vars never does.
 SLOW_RESPONSE_RATIO = 0.4
 SLOWER_THAN_PEERS_FACTOR = 3.0
 # Over a long distance, a lost packet can explain one slow response, and jitter a second one.
@@ -79,6 +79,8 @@ def response_times(window: Window, member: str, *, at_worst: bool = False) -> Re
     times = status + raftvars
     if len(times) < 6 or not raftvars:
         return None
+    if _is_mostly_quick(raftvars) and not is_throttled(window, member):
+        times = raftvars  # a late Status call has waited for the backend
     slow_ratio = sum(1 for t in times if t > SLOW_RESPONSE_SECONDS) / len(times)
     if network > SLOW_RESPONSE_SECONDS and status:
         # A /debug/vars response spans several packets. For seconds after a packet loss it takes
@@ -87,6 +89,12 @@ def response_times(window: Window, member: str, *, at_worst: bool = False) -> Re
         confirmed = slow_status_calls >= MIN_SLOW_RESPONSES or is_throttled(window, member)
         slow_ratio = min(slow_ratio, slow_status_calls / len(status) if confirmed else 0.0)
     return ResponseTimes(median(times), slow_ratio, sum(raftvars) / len(raftvars))
+
+
+def _is_mostly_quick(times: list[float]) -> bool:
+    """Return whether responses are quick but for one, such as the first on a new connection."""
+    usual = sorted(times)[:-1]
+    return len(usual) > 1 and fmean(usual) < SLOW_RESPONSE_SECONDS / 2
 
 
 def debug_vars_times(window: Window, member: str, *, at_worst: bool = False) -> list[float]:

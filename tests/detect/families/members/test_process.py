@@ -65,6 +65,14 @@ def test_a_second_slow_member_does_not_hide_the_first(other, named):
     assert [member for member, _ in found(cpu_starved, seen)] == named
 
 
+@pytest.mark.parametrize("members", [("m1",), ("m1", "m2", "m3")])
+@pytest.mark.parametrize("first", [0.002, 0.124])
+def test_status_calls_that_wait_for_the_disk_are_no_lack_of_cpu(members, first):
+    slow_disk = answers(0.12) | {RAFT_STATUS_SECONDS: [first, 0.002, 0.002, 0.001, 0.001, 0.001]}
+
+    assert found(cpu_starved, window(dict.fromkeys(members, slow_disk))) == []
+
+
 def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Window:
     return window({"m1": answers(rest), "m2": m2, "m3": answers(rest), "": own or {}})
 
