@@ -2,11 +2,21 @@
 
 import pytest
 from tests.detect.families.disks.test_disk import fsyncs
-from tests.detect.windows import window
+from tests.detect.families.members.test_process import answers
+from tests.detect.windows import NOW, window
 
-from etcdscope.app.short_check import LOOK_SECONDS, SYMPTOM_TIMEOUT, symptom_timeout
+from etcdscope.app.short_check import (
+    LOOK_SECONDS,
+    SYMPTOM_TIMEOUT,
+    UNSERVED_TIMEOUT,
+    symptom_timeout,
+)
 from etcdscope.diagnose.step import State
+from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LEADER, POD_POLL_INTERVAL, PROPOSALS_PENDING
+from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 
 
 @pytest.mark.parametrize(
@@ -22,3 +32,21 @@ def test_through_a_pod_one_slow_fsync_is_worth_a_longer_look(disk, timeout):
     seen = window({"m1": {LEADER: "m1", POD_POLL_INTERVAL: 3.0, **disk}}, members="m1")
 
     assert symptom_timeout(State((), window=seen), LOOK_SECONDS) == timeout
+
+
+@pytest.mark.parametrize(("slow_fsyncs", "timeout"), [(0, None), (8, SYMPTOM_TIMEOUT)])
+def test_slow_fsyncs_that_may_wait_for_the_cpu_are_worth_a_longer_look(slow_fsyncs, timeout):
+    member = {LEADER: "m1", **answers(0.06), **fsyncs(ms2=2, ms300=slow_fsyncs)}
+    seen = window({"m1": member}, members="m1")
+
+    assert symptom_timeout(State((), window=seen), LOOK_SECONDS) == timeout
+
+
+@pytest.mark.parametrize(("has_responded", "timeout"), [(False, None), (True, UNSERVED_TIMEOUT)])
+def test_a_late_member_list_is_awaited_only_from_an_etcd(has_responded, timeout):
+    url = "http://m1:2379"
+    answered = [Reading(SourceName.STATUS, url, NOW - 1, member="m1")] * has_responded
+    late = Reading.failed(SourceName.MEMBERS, url, NOW - 1, Failure.TIMEOUT)
+    seen = slide(Window(), [*answered, late], NOW)
+
+    assert symptom_timeout(State((), window=seen), 0.0) == timeout

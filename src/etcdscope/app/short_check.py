@@ -8,6 +8,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.apiserver_storage import awaits_members
+from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.logins import seconds_without_login
 from etcdscope.detect.facts.nodes import apiservers
@@ -26,6 +27,7 @@ from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity, Subje
 from etcdscope.model.incident import Level, Verdict, needing_attention
 from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.links import Link, link_of
+from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
@@ -107,13 +109,19 @@ def symptom_timeout(state: State, observe: float) -> float | None:
     if any(awaits_members(window, endpoint) for endpoint in apiservers(window)):
         return SYMPTOM_TIMEOUT
     timeout = _unexplained_timeout(state) if observe >= LOOK_SECONDS else None
+    if _member_list_is_late(window):
+        timeout = UNSERVED_TIMEOUT
     if link_in_doubt(state):
         has_stalled = any(one.delays for one in network(window).directions.values())
         return max(timeout or 0.0, UNSERVED_TIMEOUT if has_stalled else LINK_TIMEOUT)
     if timeout or needing_attention(state.incidents):
         return timeout
     is_slow = any(
-        _reads_wait(window, voter) or _applies_nothing(window, voter) for voter in responding
+        _reads_wait(window, voter)
+        or _applies_nothing(window, voter)
+        # Neither the disk nor the CPU is reported while it is unclear which of them is the cause.
+        or (is_cpu_starved(window, voter) and _waits_for_disk(window, voter))
+        for voter in responding
     )
     is_suspect = is_slow or _cache_is_ahead(window, responding)
     return SYMPTOM_TIMEOUT if is_suspect else None
@@ -149,7 +157,8 @@ def _unexplained_timeout(state: State) -> float | None:
         return None
     unexplained = [voter.id for voter in window.voters if not _is_explained(state, voter.id)]
     if any(status(window, m).fails_clients or _pauses(state, m) for m in unexplained):
-        return SYMPTOM_TIMEOUT if no_member_serves(window) else UNSERVED_TIMEOUT
+        has_no_clue = no_member_serves(window) and not unconfirmed_findings(state)
+        return SYMPTOM_TIMEOUT if has_no_clue else UNSERVED_TIMEOUT
     return SYMPTOM_TIMEOUT if any(_stalls(window, member) for member in unexplained) else None
 
 
@@ -255,6 +264,14 @@ def _wrote_nothing(window: Window) -> bool:
     scrapes = (window.values(member.id, WAL_FSYNC, over=inf) for member in window.members)
     unchanged = [fsyncs[0] == fsyncs[-1] for fsyncs in scrapes if len(fsyncs) > 1]
     return bool(unchanged) and all(unchanged)
+
+
+def _member_list_is_late(window: Window) -> bool:
+    """Return whether etcd has responded, but too slowly to say who its members are."""
+    return not window.members and any(
+        target.source is SourceName.MEMBERS and target.member and target.failure is Failure.TIMEOUT
+        for target in window.targets.values()
+    )
 
 
 def _member_lists_differ(window: Window, voters: list[str]) -> bool:
