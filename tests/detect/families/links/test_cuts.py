@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import pytest
 from tests.detect.traffic import scrapes
-from tests.detect.windows import ago, found, window
+from tests.detect.windows import NOW, ago, found, window
 
 from etcdscope.detect.families.links.cuts import link_one_way
 from etcdscope.detect.families.links.network import link_lossy
@@ -17,6 +17,7 @@ from etcdscope.model.signal import (
     ACTIVE_PEERS,
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
+    PROCESS_START,
     PROGRESS_MATCH,
     RAFT_COMMIT,
     RAFT_LEAD,
@@ -234,6 +235,35 @@ def test_peer_that_only_one_side_calls_inactive_uses_the_fallback_path(here, the
     more = {"b": {ACTIVE_PEERS: {"c": here}}, "c": {ACTIVE_PEERS: {"b": there}}}
 
     assert found(link_one_way, settled(cluster(more=more))) == said
+
+
+@pytest.mark.parametrize(("posts", "severity"), [("", "info"), ("ca", "warning")])
+def test_peer_that_was_inactive_from_the_start_is_a_fault_only_without_keepalives(posts, severity):
+    always = ago((8.0, 0.0), (0.1, 0.0))
+    more = {"a": {ACTIVE_PEERS: {"c": always}}, "c": {ACTIVE_PEERS: {"a": 1.0}}}
+    seen = settled(cluster(posts=posts, more=more))
+
+    assert found(link_one_way, seen) == [("a>c", severity)]
+    assert link_one_way(seen)[0].latent == (severity == "info")
+
+
+@pytest.mark.parametrize(
+    ("age", "age_of_others", "observed", "severity"),
+    [
+        pytest.param(35, 900, 30, "info", id="the agent started with the node"),
+        pytest.param(130, 900, 30, "warning", id="TCP has retried"),
+        pytest.param(35, 40, 30, "warning", id="the cluster is new"),
+        pytest.param(35, 900, 600, "warning", id="the agent saw a short restart"),
+    ],
+)
+def test_old_connections_to_a_node_that_lost_power_are_no_blocked_port(
+    age, age_of_others, observed, severity
+):
+    starts = {m: {PROCESS_START: NOW - (age if m == "c" else age_of_others)} for m in "abc"}
+    seen = replace(cluster("ca cb", seconds=25, more=starts), began=NOW - observed)
+    lasting = replace(network(seen), inputs=(), port_suspected=("c", NOW - 5))
+
+    assert found(link_one_way, replace(seen, network=lasting)) == [("c", severity)]
 
 
 def repaired(seen, *, retry_in):

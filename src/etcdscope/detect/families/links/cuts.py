@@ -6,6 +6,7 @@ cannot connect, the replies stop for ten seconds, until the follower sends them 
 """
 
 from collections.abc import Iterator
+from math import inf
 
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_member_or_its_links
 from etcdscope.detect.detector import detector, without_none
@@ -13,11 +14,18 @@ from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.links import RUNBOOK, has_unacknowledged_entries
 from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
 from etcdscope.detect.status.links import direction_evidence, network
+from etcdscope.detect.status.transitions import MAX_TCP_BACKOFF_SECONDS, RECONNECT_SECONDS
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.links import Direction, Link, LinkState, both_ways, link_of
-from etcdscope.model.signal import ACTIVE_PEERS, PEER_RECEIVED_BYTES, PROGRESS_MATCH, RAFT_COMMIT
+from etcdscope.model.signal import (
+    ACTIVE_PEERS,
+    PEER_RECEIVED_BYTES,
+    PROCESS_START,
+    PROGRESS_MATCH,
+    RAFT_COMMIT,
+)
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
@@ -74,7 +82,8 @@ def link_one_way(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  Raft messages that one member has sent to the other for three seconds do not arrive, or
              both miss the keepalives of one peer, while they hear other members. Or only one side
              calls the other inactive. Or one member hears all its peers, and each of them misses
-             its keepalives: then its peer port is blocked.
+             its keepalives: then its peer port is blocked. If connections from before a member's
+             return can explain one of the last two, it is only a note.
     Source:  etcd_network_peer_received_bytes_total, etcd_network_peer_sent_bytes_total,
              etcd_network_active_peers, raft.status.
     Means:   A firewall rule or a route between exactly these two. Raft cannot repair it, because
@@ -199,14 +208,19 @@ def _one_direction_finding(window: Window, sender: str, receiver: str) -> Findin
 def _port_finding(window: Window, member: str) -> Finding:
     name = window.label(member)
     peers = sorted(peer for sender, peer in network(window).directions if sender == member)
+    is_note = all(window.now < _old_connections_end(window, peer, member) for peer in peers)
     return Finding(
         Subject.member(member),
-        Severity.WARNING,
-        f"{window.labels(peers)} cannot reach the peer port of {_named(window, member)}",
+        Severity.INFO if is_note else Severity.WARNING,
+        f"{window.labels(peers)} {'have' if peers[1:] else 'has'} not reconnected to {name} so far;"
+        " if that takes over 2 min, its peer port is blocked"
+        if is_note
+        else f"{window.labels(peers)} cannot reach the peer port of {_named(window, member)}",
         tuple(window.evidence(m, PEER_RECEIVED_BYTES, "too few", name="keepalives") for m in peers),
         ruled_out=(RuledOut("member-isolated", f"{name} reaches all its peers"),),
         confidence=0.9,
         variant=_PORT,
+        latent=is_note,
     )
 
 
@@ -242,11 +256,30 @@ def _half_open(window: Window, sender: str, receiver: str) -> Finding | None:
     if one.state is not LinkState.WORKING or window.now - one.since < MIN_INACTIVE_SECONDS:
         return None
     # An old connection that fails at its next retry marks the peer inactive as well.
-    is_old = window.now - inactive_seconds <= max(one.retry_by, reverse.retry_by)
-    is_note = is_old or inactive_seconds >= MAX_INACTIVE_WARNING_SECONDS
+    is_old = window.now - inactive_seconds <= _old_connections_end(window, sender, receiver)
+    # Keepalives arrive on a connection that their receiver has opened.
+    may_be_old = sender not in links.short_of_peers and not any(
+        window.values(sender, ACTIVE_PEERS, receiver, over=inf)
+    )
+    is_note = is_old or may_be_old or inactive_seconds >= MAX_INACTIVE_WARNING_SECONDS
     return _inactive_peer_finding(
         window, sender, receiver, Severity.INFO if is_note else Severity.WARNING
     )
+
+
+def _old_connections_end(window: Window, member: str, peer: str) -> float:
+    """Return by when the member has given up its connections from before the peer's last fault.
+
+    A host that loses power closes none. An agent on that host starts after the fault, and so can
+    `check`. They see only that the peer's process is younger.
+    """
+    links = network(window)
+    retry_by = max(links.direction(*one).retry_by for one in ((member, peer), (peer, member)))
+    started, peer_started = (window.number(end, PROCESS_START) for end in (member, peer))
+    if not started or not peer_started or peer_started - started < RECONNECT_SECONDS:
+        return retry_by
+    is_unseen = peer_started < window.began + RECONNECT_SECONDS
+    return max(retry_by, peer_started + MAX_TCP_BACKOFF_SECONDS) if is_unseen else retry_by
 
 
 def _partial_recovery_finding(window: Window, sender: str, receiver: str) -> Finding | None:
@@ -273,7 +306,10 @@ def _inactive_peer_finding(window: Window, member: str, peer: str, severity: Sev
     return Finding(
         Subject.link(member, peer),
         severity,
-        f"{member_name} cannot connect to {peer_name}, but {peer_name} reaches {member_name}:"
+        f"{member_name} calls {peer_name} inactive, although messages arrive in both directions:"
+        " etcd may refuse membership changes"
+        if severity is Severity.INFO
+        else f"{member_name} cannot connect to {peer_name}, but {peer_name} reaches {member_name}:"
         " snapshots and membership changes fail",
         (
             window.evidence(
@@ -286,4 +322,5 @@ def _inactive_peer_finding(window: Window, member: str, peer: str, severity: Sev
         ruled_out=(RuledOut("member-isolated", f"{peer_name} has a leader"),),
         confidence=0.8,
         variant=_PORT,
+        latent=severity is Severity.INFO,
     )
