@@ -2,8 +2,9 @@
 
 import pytest
 from tests.detect.families.disks.test_disk import fsyncs
+from tests.detect.families.kubernetes.test_storage import WITHOUT_ETCD, control_plane
 from tests.detect.families.members.test_process import answers
-from tests.detect.windows import NOW, window
+from tests.detect.windows import NOW, ago, window
 
 from etcdscope.app.short_check import (
     LOOK_SECONDS,
@@ -13,7 +14,8 @@ from etcdscope.app.short_check import (
 )
 from etcdscope.diagnose.step import State
 from etcdscope.model.reading import Failure, Reading
-from etcdscope.model.signal import LEADER, POD_POLL_INTERVAL, PROPOSALS_PENDING
+from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, POD_POLL_INTERVAL, PROPOSALS_PENDING
+from etcdscope.model.signal_kubernetes import APISERVER_HEALTH
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
@@ -48,5 +50,14 @@ def test_a_late_member_list_is_awaited_only_from_an_etcd(has_responded, timeout)
     answered = [Reading(SourceName.STATUS, url, NOW - 1, member="m1")] * has_responded
     late = Reading.failed(SourceName.MEMBERS, url, NOW - 1, Failure.TIMEOUT)
     seen = slide(Window(), [*answered, late], NOW)
+
+    assert symptom_timeout(State((), window=seen), 0.0) == timeout
+
+
+@pytest.mark.parametrize(("served_ago", "timeout"), [(1, None), (6, SYMPTOM_TIMEOUT)])
+def test_a_member_must_have_served_since_its_api_server_failed(served_ago, timeout):
+    failing = WITHOUT_ETCD[APISERVER_HEALTH]
+    server = {APISERVER_HEALTH: ago((5, failing), (0, failing))}
+    seen = control_plane(server, m2={LINEARIZABLE_OK: ago((served_ago, 1.0))})
 
     assert symptom_timeout(State((), window=seen), 0.0) == timeout

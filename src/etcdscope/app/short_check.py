@@ -106,7 +106,7 @@ def symptom_timeout(state: State, observe: float) -> float | None:
     explained = named & {"member-list-stale", "membership-diverged", "cluster-id-mixed"}
     if not explained and voters_agree(window) and _member_lists_differ(window, responding):
         return MEMBER_LISTS_TIMEOUT
-    if any(awaits_members(window, endpoint) for endpoint in apiservers(window)):
+    if any(awaits_members(window, endpoint, SYMPTOM_TIMEOUT) for endpoint in apiservers(window)):
         return SYMPTOM_TIMEOUT
     timeout = _unexplained_timeout(state) if observe >= LOOK_SECONDS else None
     if _member_list_is_late(window):

@@ -60,11 +60,11 @@ def healthy_members_out_of_use(window: Window, endpoint: str) -> tuple[str, ...]
     return members if proven else ()
 
 
-def awaits_members(window: Window, endpoint: str) -> bool:
+def awaits_members(window: Window, endpoint: str, seconds: float = _CONFIRM_SECONDS) -> bool:
     """Return whether the API server may just be the first to notice a fault of its members."""
     return (
         bool(_members_without_fault(window, endpoint))
-        and window.now - _failing_since(window, endpoint) < _CONFIRM_SECONDS
+        and window.now - _failing_since(window, endpoint) < seconds
         and not healthy_members_out_of_use(window, endpoint)
     )
 
