@@ -2,7 +2,7 @@
 
     python -m tools.tour_frames kill slow quorum
 
-`make tour-picture` does this, and makes the animated picture of lab/README.md from it. Needs
+`make tour-picture` does this, and makes the animated picture of README.md from it. Needs
 Chromium, and root for faults of disk and network.
 """
 
@@ -54,7 +54,7 @@ async def record(browser: Browser, served: "asyncio.Future[str]") -> None:
     page: Page = await browser.new_page(viewport=SIZE, reduced_motion="reduce")
     await page.goto(await served)
     await page.wait_for_selector(".tour")
-    await page.get_by_text("Voters").first.wait_for()  # the first frame is also the still picture
+    await page.get_by_text("Healthy:").first.wait_for()  # the first frame is also the still picture
     began, taken = time.monotonic(), []
     try:
         while True:
