@@ -7,6 +7,7 @@ from tests.releases.inventory import inventory
 from tests.sinks.fakes import FakeClock
 from tests.surfaces.test_web import AT, OWN_HEALTH, incident, state
 
+from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG, STORE_FAILING
@@ -51,7 +52,8 @@ def test_metrics_and_their_labels_remain(release, accept, reader):
 
     control = AgentControl(outbox=Outbox([], FakeClock(AT)), reload=ReloadStatus(AT))
     shown = state(incident())
-    verdict = replace(shown.verdict, vital_signs=(VitalSign("quorum", "good", "m1 leads"),))
+    signs = (VitalSign("quorum", "good", "m1 leads"),)
+    verdict = replace(shown.verdict, vital_signs=signs, backup=BackupStatus("not-monitored"))
     body, _ = exposition({"prod": replace(shown, verdict=verdict, window=window)}, accept)
 
     exposed = labels_of(reader.text_string_to_metric_families(control.metrics() + body.decode()))

@@ -21,8 +21,17 @@ OPEN = [
     "0.5.0/compressed",
     "0.6.0/plain",
     "0.6.0/compressed",
+    "0.7.0/plain",
+    "0.7.0/compressed",
 ]
-ALL = [*OPEN, "0.3.0/encrypted", "0.4.0/encrypted", "0.5.0/encrypted", "0.6.0/encrypted"]
+ALL = [
+    *OPEN,
+    "0.3.0/encrypted",
+    "0.4.0/encrypted",
+    "0.5.0/encrypted",
+    "0.6.0/encrypted",
+    "0.7.0/encrypted",
+]
 
 
 def site_of(recorded, directory):

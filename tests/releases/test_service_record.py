@@ -1,9 +1,10 @@
-"""The history of a release without a service record gets none, and keeps its figures."""
+"""A release's service record is read whole. A history without one gets none."""
 
 from math import inf
 
 import aiohttp
 import pytest
+from tests.releases.test_stored_data import sql
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.disruption import ServiceRecord
@@ -27,10 +28,10 @@ async def availability(archive):
 
 
 @pytest.mark.exhaustive_sampled
-async def test_the_migration_stores_no_guess_and_changes_no_figure(release):
-    async with Archive.open(release / "single") as archive:
+async def test_the_migration_stores_no_guess_and_changes_no_figure(release_without_record):
+    async with Archive.open(release_without_record / "single") as archive:
         before = await availability(archive)
-    async with History.open(release / "single") as history:
+    async with History.open(release_without_record / "single") as history:
         after = await availability(history.archive)
 
     assert before.seconds(ServiceState.AVAILABLE) > 0
@@ -38,8 +39,8 @@ async def test_the_migration_stores_no_guess_and_changes_no_figure(release):
 
 
 @pytest.mark.exhaustive_sampled
-async def test_the_month_shows_what_the_history_knows(release):
-    async with History.open(release / "single") as history:
+async def test_the_month_shows_what_the_history_knows(release_without_record):
+    async with History.open(release_without_record / "single") as history:
         (cluster,) = await stored_clusters(history.archive)
         known = await availability(history.archive)
         handle = ClusterHandle(
@@ -56,3 +57,16 @@ async def test_the_month_shows_what_the_history_knows(release):
     assert etcd["available_seconds"] == pytest.approx(known.seconds(ServiceState.AVAILABLE))
     assert etcd["unavailable_seconds"] == pytest.approx(known.seconds(ServiceState.UNAVAILABLE))
     assert month["first_month"] == month["month"]
+
+
+async def test_every_disruption_is_read(release_with_record):
+    directory = release_with_record / "single"
+    stored = sql(directory, "SELECT count(*) FROM disruption")
+
+    async with History.open(directory) as history:
+        (key,) = await history.archive.clusters()
+        record = await history.archive.record(key, 0, inf)
+
+    assert record.spans
+    assert len(record.disruptions) == stored
+    assert ("m3", "down") in {(one.name, one.reason) for one in record.disruptions}

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 from contextlib import asynccontextmanager, closing
 from math import inf
 
@@ -58,7 +59,7 @@ async def test_every_row_is_read(directory, caplog):
         directory,
         "SELECT (SELECT count(*) FROM effect), (SELECT count(*) FROM incident),"
         " (SELECT total(sweeps) FROM flight) + (SELECT total(sweeps) FROM flight_fresh),"
-        " (SELECT count(*) FROM memory)",
+        " (SELECT count(*) FROM memory WHERE data != x'c0')",  # nil: a setting that is not set
     )
     events, incidents, evaluations, values = [], [], [], []
 
@@ -165,7 +166,9 @@ async def test_the_api_shows_the_past_as_the_release_did(directory):
 
 async def test_a_stored_incident_is_shown_as_one_of_its_reports(directory):
     def moment(one):
-        return one.cause, one.severity, one.summary, one.evidence, one.impact, one.runbook
+        # The end of an incident gives the whole length of its disruption.
+        impact = re.sub(r"(has )?(served no request for) \d+ s", r"\2", one.impact)
+        return one.cause, one.severity, one.summary, one.evidence, impact, one.runbook
 
     closed = []
     async with History.open(directory) as history:
