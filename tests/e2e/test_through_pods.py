@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import signal
+import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
 from shutil import which
@@ -67,6 +68,26 @@ async def test_a_healthy_cluster_is_healthy(stacked: Stacked) -> None:
     assert "3 of 3 API servers ready" in found["summary"]
     assert all_reachable(found)
     assert causes(found) == {}
+
+
+async def test_a_member_is_asked_from_another_pod_if_its_loopback_is_blocked(
+    stacked: Stacked,
+) -> None:
+    api, config, _ = stacked
+    (pod,) = (one for one in api.lists[PODS] if one["metadata"]["name"] == pod_of("m3"))
+    container, flag = pod["spec"]["containers"][0], "--listen-client-urls="
+    command = container["command"]
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        blocked = f"{flag}https://127.0.0.1:{silent.getsockname()[1]},"
+        container["command"] = [word.replace(flag, blocked) for word in command]
+        try:
+            found = await checked(config)
+        finally:
+            container["command"] = command
+
+    assert sorted(m["role"] for m in found["members"]) == ["follower", "follower", "leader"]
+    assert not {"status", "members"} & {spot["source"] for spot in found["blind_spots"]}
+    assert (found["verdict"], causes(found)) == ("ok", {})
 
 
 async def test_kubernetes_before_1_30_speaks_the_older_protocol(

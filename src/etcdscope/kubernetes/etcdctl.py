@@ -4,6 +4,7 @@ import asyncio
 import json
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from etcdscope.etcd.errors import EtcdError
@@ -50,7 +51,7 @@ class EtcdctlCaller:
 
     It uses the certificate that it finds there. ``pods`` returns the member's pod, if it runs in
     one, and others that ask the member over the network if its own cannot be reached, as while the
-    API server of its node is down. Errors: EtcdError.
+    API server of its node is down, or gets no answer from the member. Errors: EtcdError.
     """
 
     transport = "etcdctl"
@@ -68,6 +69,7 @@ class EtcdctlCaller:
         self._own: Pod | None = None
         # The last way that worked comes first.
         self._ways = deque[tuple[Pod, tuple[str, ...]]]()
+        self._is_silent = False
 
     def _follow_pods(self) -> None:
         """Take the pods that there are now: nodes join and leave."""
@@ -96,7 +98,12 @@ class EtcdctlCaller:
         if name not in _COMMANDS or fields.get("range_end"):
             raise etcd_error(Failure.UNSUPPORTED, where, f"etcdctl does not offer {name}")
         words, key = _COMMANDS[name]
-        printed = await self._run(words(fields))
+        was_silent, preferred = self._is_silent, self.command()[0]
+        pod, printed = await self._run(words(fields))
+        self._is_silent = bool(printed.code) and _failure(printed.err) is Failure.TIMEOUT
+        # Only the first timeout is checked, so that polls of a frozen member take no longer.
+        if self._is_silent and not was_silent and pod == preferred:
+            printed = await self._run_elsewhere(pod, words(fields)) or printed
         if printed.code:
             raise etcdctl_error(printed.err, where)
         try:
@@ -107,15 +114,13 @@ class EtcdctlCaller:
         except (ValueError, LookupError, TypeError, json_format.ParseError):
             raise etcd_error(Failure.NOT_ETCD, where, "etcdctl printed no JSON answer") from None
 
-    async def _run(self, words: Sequence[str]) -> CommandResult:
-        """Run etcdctl in the first pod that can be reached."""
+    async def _run(self, words: Sequence[str]) -> tuple[Pod, CommandResult]:
+        """Run etcdctl in the first pod that can be reached, and return that pod too."""
         why = ""
         for _ in range(len(self._ways)):
             pod, program = self._ways[0]
-            command = (*program, "--write-out=json", *words)
             try:
-                async with asyncio.timeout(_POD_SECONDS if len(self._ways) > 1 else None):
-                    return await execute(self._client, pod, command)
+                return pod, await self._run_in(pod, program, words)
             except KubernetesError as error:
                 # Another member that does not run says nothing of this one.
                 other_down = error.failure is Failure.REFUSED and pod != self._own
@@ -126,6 +131,29 @@ class EtcdctlCaller:
                 why = why or f"{pod.name} did not answer within {_POD_SECONDS} s."
             self._ways.rotate(-1)
         raise EtcdError(Failure.UNREACHABLE, why)
+
+    async def _run_elsewhere(self, silent: Pod, words: Sequence[str]) -> CommandResult | None:
+        """Ask from another pod if the member's own has got no answer, and the other way round.
+
+        The own pod asks on loopback and the others over the network. A firewall may block either.
+        """
+        ways = (one for one in self._ways if (one[0] == self._own) != (silent == self._own))
+        if (way := next(ways, None)) is None:
+            return None
+        with suppress(KubernetesError, TimeoutError):
+            printed = await self._run_in(*way, words)
+            if not printed.code:
+                self._is_silent = False
+                if way in self._ways:  # the pods may have changed meanwhile
+                    self._ways.rotate(-self._ways.index(way))
+                return printed
+        return None
+
+    async def _run_in(
+        self, pod: Pod, program: Sequence[str], words: Sequence[str]
+    ) -> CommandResult:
+        async with asyncio.timeout(_POD_SECONDS if len(self._ways) > 1 else None):
+            return await execute(self._client, pod, (*program, "--write-out=json", *words))
 
     async def unparsed(self, service: str, name: str, **fields: object) -> bytes:
         return bytes((await self.unary(service, name, **fields)).SerializeToString())
@@ -148,10 +176,13 @@ def _program(pod: StaticPod, url: str = "") -> tuple[str, ...]:
     return ("etcdctl", *(f"--{name}={value}" for name, value in given.items() if value))
 
 
+def _failure(stderr: str) -> Failure | None:
+    return next((failure for word, failure in _WORDS if word in stderr), None)
+
+
 def etcdctl_error(stderr: str, where: str) -> EtcdError:
     """Return the error that etcdctl printed: log lines as JSON, then ``Error: …``."""
     last = stderr.rpartition("Error: ")[2].strip() or stderr[-200:]
-    failure = next((failure for word, failure in _WORDS if word in stderr), None)
-    if failure is None:
+    if (failure := _failure(stderr)) is None:
         return error_from_message(last, "", where) or etcd_error(Failure.REJECTED, where, last)
     return etcd_error(failure, where, last)
