@@ -65,7 +65,8 @@ async def nospace(person: OnCall) -> None:
     await person.at().run("kubectl create configmap written-after-the-fix")
     await person.expect_message("Resolved: .*had reached its size limit")
     # The alarm is sent at once, which may be before the agent has found the writer.
-    person.take_message("Update, critical: .*rewrites /fill")
+    # Writes that have lasted for only a moment have no rate, and are told in the past tense.
+    person.take_message("Update, critical: .*(rewrites|rewrote) /fill")
 
 
 async def node_lost(person: OnCall) -> None:
