@@ -65,7 +65,12 @@ class OpenPage:
         return found
 
     async def sideways(self) -> int:
-        """Return by how many pixels the page is wider than its window."""
+        """Return by how many pixels the page is wider than its window, once it has been painted.
+
+        Charts follow a new size of the window only in the next frame.
+        """
+        await self.page.evaluate("new Promise(requestAnimationFrame)")
+        await self.page.evaluate("new Promise(requestAnimationFrame)")
         wide: int = await self.page.evaluate(
             "Math.max(document.documentElement.scrollWidth, document.body.scrollWidth) - innerWidth"
         )
