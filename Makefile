@@ -172,7 +172,8 @@ test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters, and 
 	$(call in_background,$(IDLE_PYTEST) -m "nightly and not system" $(LANES))
 	failed=0
 	$(PYTEST) -m "browser and (live or nightly)" || failed=1
-	$(PYTEST) -m "live and not browser" $(SYSTEM_LANES) || failed=1
+	$(PYTEST) -m "live and not browser and not alone" $(SYSTEM_LANES) || failed=1
+	$(PYTEST) -m "live and not browser and alone" || failed=1
 	$(PYTEST) -m "nightly and system and not live and not browser" $(SYSTEM_LANES) || failed=1
 	exit $$failed
 

@@ -34,6 +34,7 @@ def test_only_messages_about_the_agent_itself_are_excused():
 
 
 @pytest.mark.live
+@pytest.mark.alone
 @pytest.mark.etcd
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("seed", range(len(KINDS)))

@@ -12,6 +12,11 @@ from etcdscope_lab.spec import HostUnsupported
 pytestmark = pytest.mark.etcd
 
 IN_CI = "wiped"
+SATURATES_A_CORE = "cpu-neighbour"
+CASES = [
+    pytest.param(name, marks=[pytest.mark.alone] if name == SATURATES_A_CORE else [])
+    for name in DRILLS
+]
 
 
 def outcome_of(name):
@@ -39,6 +44,6 @@ def test_a_fault_is_repaired_by_the_printed_steps():
 
 @pytest.mark.live
 @pytest.mark.timeout(1_200)
-@pytest.mark.parametrize("name", DRILLS)
+@pytest.mark.parametrize("name", CASES)
 def test_the_drill_passes(name):
     assert outcome_of(name).all_complaints == [], end_of_transcript(name)

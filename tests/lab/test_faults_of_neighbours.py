@@ -10,7 +10,7 @@ from bench.faults.overlap.trial import background
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.machine import CGROUPS
 
-pytestmark = [pytest.mark.live, pytest.mark.etcd]
+pytestmark = [pytest.mark.live, pytest.mark.alone, pytest.mark.etcd]
 
 HARMLESS = ("small-host", "busy-process", "crowded-core")
 HARMFUL = ("cpu-hog", "cpu-limit", "disk-hog", "memory-hog", "volume-throttled")

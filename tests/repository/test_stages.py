@@ -40,6 +40,11 @@ def test_system(): ...
 @pytest.mark.live
 def test_live(): ...
 
+@pytest.mark.etcd
+@pytest.mark.live
+@pytest.mark.alone
+def test_alone(): ...
+
 @pytest.mark.browser
 @pytest.mark.live
 def test_live_browser(): ...
@@ -129,6 +134,7 @@ def test_each_test_belongs_to_exactly_one_stage(tmp_path):
             "test_nightly_system[exact]",
             "test_live",
         ],
+        ["test_alone"],
         ["test_nightly_system[any]"],
     ]
 
@@ -148,7 +154,7 @@ def test_the_parallel_jobs_run_what_the_script_runs():
 
 
 @pytest.mark.system
-@pytest.mark.parametrize(("target", "stages"), [("test", 2), ("test-slow", 4), ("test-live", 4)])
+@pytest.mark.parametrize(("target", "stages"), [("test", 2), ("test-slow", 4), ("test-live", 5)])
 def test_all_stages_run_and_each_can_fail_the_target(target, stages, tmp_path):
     (tmp_path / "stage").write_text('echo "ran $*"; [ "$*" != "$FAILING" ]')
     for program in ("python", "mypy"):
