@@ -1,6 +1,8 @@
 """Detects CPU starvation from the latency of requests that a member serves from memory."""
 
+from collections.abc import Sequence
 from math import inf
+from operator import countOf
 from statistics import fmean, median, median_low
 
 from msgspec import Struct
@@ -109,7 +111,25 @@ def _recent_times(window: Window, member: str, signal: Signal, *, at_worst: bool
         times = upper_ends(window, member, signal, RESPONSE_LOOKBACK_SECONDS)
         if may_poll_less(window):  # lag has lengthened the latest connects too
             network = min(window.numbers(member, CONNECT_SECONDS, over=inf), default=0.0)
-    return [max(t - network, 0.0) for t in times]
+    return [max(t - network, 0.0) for t in _without_concurrent(window, member, signal, times)]
+
+
+def _without_concurrent(
+    window: Window, member: str, signal: Signal, times: Sequence[float]
+) -> Sequence[float]:
+    """Count simultaneous polls of a member's several URLs once, since one delay affects them all.
+
+    The first poll goes to every URL, and is often slow because the agent is still starting.
+    """
+    if countOf(window.endpoints.values(), member) < 2:
+        return times
+    polls = window.samples(member, signal, over=RESPONSE_LOOKBACK_SECONDS)
+    counted, busy_until = [], -inf
+    for poll, seconds in zip(polls, times, strict=True):
+        if poll.at >= busy_until:
+            counted.append(seconds)
+            busy_until = poll.at + seconds
+    return counted
 
 
 class LatencyOutlier(Struct, frozen=True):

@@ -14,6 +14,7 @@ from tests.detect.windows import (
 )
 
 from etcdscope.detect.families.members.process import cpu_starved
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     AGENT_CPU,
     CONNECT_SECONDS,
@@ -63,6 +64,18 @@ def test_a_second_slow_member_does_not_hide_the_first(other, named):
     seen = window({"m1": answers(0.002), "m2": answers(0.06), "m3": answers(other)})
 
     assert [member for member, _ in found(cpu_starved, seen)] == named
+
+
+@pytest.mark.parametrize("urls", [1, 2, 3, 5])
+@pytest.mark.parametrize(("later", "named"), [(0.001, []), (0.12, [("m1", "warning")])])
+def test_a_slow_first_poll_counts_once_however_many_urls_a_member_has(urls, later, named):
+    first = [(1.1 - number / 1000, 0.12) for number in range(urls)]
+    polls = ago(*first, (0.6, later), (0.1, later))
+    signals = answers(0.0) | {STATUS_SECONDS: polls, RAFT_STATUS_SECONDS: polls}
+    seen = window({"m1": signals}, members="m1")
+    aliases = {f"http://alias-{number}:2379": "m1" for number in range(1, urls)}
+
+    assert found(cpu_starved, replace(seen, endpoints={**seen.endpoints, **aliases})) == named
 
 
 @pytest.mark.parametrize("members", [("m1",), ("m1", "m2", "m3")])
