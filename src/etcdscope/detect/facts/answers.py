@@ -82,6 +82,17 @@ class Failures(Struct, frozen=True):
     key: str
     is_lasting: bool
     may_be_most: bool
+    by_member: Sequence[Sequence[_Step]]
+
+    def share_since(self, at: float) -> float:
+        """Return the share of the calls after that time, however often each member is scraped."""
+        failed = calls = 0.0
+        for steps in self.by_member:
+            recent = [step for step in steps if step.end > at] or steps[-1:]
+            if seconds := sum(step.end - step.start for step in recent):
+                failed += _failed(recent) / seconds
+                calls += _calls(recent) / seconds
+        return failed / calls if failed else 0.0
 
     @property
     def method(self) -> str:
@@ -256,7 +267,7 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
     """Return the failures that reach up to the present without a batch that was fine."""
     scraped_at = max((steps[-1].end for steps in by_member if steps), default=window.now)
     run: list[list[_Step]] = []
-    for batch in _batches(by_member):
+    for batch in _batches([steps.copy() for steps in by_member]):
         if _share(batch) <= PARTLY_FAILING_SHARE:
             break
         run.append(batch)
@@ -285,4 +296,5 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
         key=by_key.most_common(1)[0][0],
         is_lasting=is_lasting and failed >= MIN_FAILURES,
         may_be_most=min(_share(batch, of_monitors) for batch in run[:2]) > MOST,
+        by_member=by_member,
     )

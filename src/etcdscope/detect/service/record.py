@@ -47,7 +47,7 @@ def advanced_record(window: Window, needed_since: float = inf) -> ServiceRecord:
     draft = _Draft(window, before)
     draft.advance("member", members.of_members(window, draft.record))
     of_cluster = members.of_cluster(window, draft.record, draft.record.ongoing)
-    draft.advance(CLUSTER.kind, (*of_cluster, *clients.of_clients(window)))
+    draft.advance(CLUSTER.kind, (*of_cluster, *clients.of_clients(window, draft.record)))
     draft.advance("apiserver", apiservers.of_apiservers(window, draft.record))
     draft.advance(KUBERNETES_API.kind, apiservers.of_kubernetes(window, draft.record.ongoing))
     draft.advance(CONTROLLER, controllers.of_controllers(window, draft.record))
