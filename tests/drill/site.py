@@ -13,7 +13,7 @@ from tests.drill.host import Host, error
 from tests.drill.shell import Shell
 from tests.drill.transcript import Failed
 from tests.drill.writer import Writer
-from tests.lab.looks import shield_from_other_tests
+from tests.lab.looks import shield_members
 from tests.undelete.control_plane import control_plane
 from tests.versions import SERIES
 
@@ -97,7 +97,7 @@ class Site:
             if setup.small_host:
                 await lab.fault("small-host", "m1")
             else:
-                shield_from_other_tests(*(member.pid for member in lab.members))
+                shield_members(lab)
             if setup.kubernetes:
                 await site._start_kubernetes()
             if setup.beside:

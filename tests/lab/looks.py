@@ -34,6 +34,10 @@ def shield_from_other_tests(*pids: int) -> None:
             Path(f"/proc/{pid}/autogroup").write_text("-15")
 
 
+def shield_members(lab: Lab) -> None:
+    shield_from_other_tests(*(member.pid for member in lab.members if member.pid))
+
+
 async def raft(lab: Lab, name: str) -> dict[str, Any]:
     """raft.status of one member, {} when it does not answer within a second."""
     try:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
+from tests.lab.looks import shield_members
 from tests.live.watched import WatchedLab, watching
 from tests.versions import CHOSEN, SERIES
 
@@ -91,6 +92,7 @@ async def old() -> AsyncIterator[WatchedLab]:
 async def breaks_and_heals(watched: WatchedLab, case: Case) -> None:
     """Inject, wait for the right cause, heal, wait for silence, and count the pages."""
     await watched.lab.ready()
+    shield_members(watched.lab)
     assert await watched.quiet(), [i.summary for i in watched.serious]
     mark = len(watched.effects)
     fault = await watched.lab.fault(case.fault, case.target, **case.options)
