@@ -108,6 +108,7 @@ async def breaks_and_heals(watched: WatchedLab, case: Case) -> None:
         took = await watched.until(right)
     finally:
         await watched.lab.heal(fault)
+    shield_members(watched.lab)  # again, for those that have been restarted
     reported = [(i.cause, i.summary) for i in watched.told(mark)]
     assert took is not None, reported
     await watched.lab.ready()
