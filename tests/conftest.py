@@ -14,6 +14,7 @@ import os
 import signal
 import sys
 import time
+import uuid
 from collections.abc import Awaitable, Generator, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -138,6 +139,22 @@ def pytest_sessionstart(session):
         if niceness := os.nice(0):
             with suppress(OSError):  # not every kernel groups processes by session
                 Path("/proc/self/autogroup").write_text(str(niceness), encoding="ascii")
+
+
+@pytest.fixture(autouse=True, scope="session")
+def _no_state_of_the_user(tmp_path_factory):
+    """Keep what wider fixtures start out of the real state directory."""
+    os.environ.pop("STATE_DIRECTORY", None)
+    os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+@pytest.fixture(autouse=True)
+def state_home(_no_state_of_the_user):
+    """Give each test a state directory of its own, which is created only if it is used."""
+    shared = os.environ["XDG_STATE_HOME"]
+    os.environ["XDG_STATE_HOME"] = own = f"{shared}/{uuid.uuid4().hex}"
+    yield Path(own)
+    os.environ["XDG_STATE_HOME"] = shared
 
 
 @pytest.fixture(

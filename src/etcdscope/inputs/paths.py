@@ -1,6 +1,6 @@
 """Paths from flags, variables and configuration files, which no shell has expanded."""
 
-from os import PathLike, fspath, statvfs
+from os import PathLike, environ, fspath, statvfs
 from pathlib import Path
 
 from etcdscope.inputs.errors import SettingsError
@@ -21,6 +21,20 @@ def expand_path(value: str | PathLike[str]) -> Path:
 def optional_path(value: str | PathLike[str] | None) -> Path | None:
     """Like ``expand_path``, but an empty string means "not set" and not the current directory."""
     return expand_path(value) if value else None
+
+
+def state_directory() -> Path:
+    """Return where etcdscope keeps what must outlast a run. The directory may not exist yet.
+
+    Errors: ``SettingsError``, for a user without a home directory.
+    """
+    if of_unit := environ.get("STATE_DIRECTORY", "").partition(":")[0]:  # systemd sets it
+        return expand_path(of_unit)
+    # The XDG specification says to ignore a relative path.
+    for base in (Path(environ.get("XDG_STATE_HOME", "")), expand_path("~/.local/state")):
+        if base.is_absolute():
+            return base / "etcdscope"
+    raise SettingsError("this user has no home directory, and XDG_STATE_HOME is not set")
 
 
 def usable_bytes(directory: str | PathLike[str]) -> int:
