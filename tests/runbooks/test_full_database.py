@@ -104,7 +104,7 @@ def test_no_command_deletes_what_cannot_be_told_from_other_data(changes):
     ("keys", "fault", "commands"),
     [
         pytest.param(10**6, "Live data fills", 5, id="live data"),
-        pytest.param(3, "Old revisions fill", 3, id="old revisions"),
+        pytest.param(3, "Old revisions fill", 2, id="old revisions"),
     ],
 )
 async def test_the_next_steps_of_check_end_the_outage(keys, fault, commands, tmp_path):

@@ -43,7 +43,7 @@ def test_a_stopped_member_gets_two_steps_and_one_alternative():
 def test_the_manual_form_of_fix_is_an_alternative():
     runbook = grouped("quota-exhausted", cluster_of(member(1), member(2), alarms=NOSPACE))
 
-    assert [step.run.split()[1] for step in runbook.steps] == ["backup", "fix"]
+    assert [step.run.split()[1] for step in runbook.steps] == ["fix"]
     assert "alarm disarm" in runbook.alternatives[0].steps[-1].run
 
 

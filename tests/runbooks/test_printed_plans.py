@@ -38,7 +38,8 @@ def test_every_way_to_ask_about_nospace_gets_the_same_plan(text, platform):
 
     runbook = answer_text(text, platform).runbook
 
-    assert [step.run for step in runbook[:2]] == ["etcdscope backup save .", "etcdscope fix"]
+    assert runbook[0].run == "etcdscope fix"
+    assert "save a snapshot, discard old revisions" in runbook[0].say
     planned = [step.run for step in plan]
     assert [step.run for step in runbook if step.run in planned] == planned
     assert not any("sleep" in step.run for step in runbook)
@@ -66,8 +67,7 @@ def test_every_way_to_ask_about_nospace_gets_the_same_plan(text, platform):
     ],
 )
 def test_an_incident_that_fix_resolves_offers_it_first(cause, cluster, subject, flags):
-    saving = f"etcdscope backup save . {ENDPOINTS}\n" if cause == "quota-exhausted" else ""
-    first, *manual = commands(cause, cluster, subject).removeprefix(saving).splitlines()
+    first, *manual = commands(cause, cluster, subject).splitlines()
 
     assert first == f"etcdscope fix {flags}{ENDPOINTS}"
     assert re.match(r"(ETCDCTL_\w+=\S+ )+etcdctl ", manual[0])

@@ -23,7 +23,6 @@ from etcdscope.runbooks.space import blocks_quorum
 
 _ASKS: Final = "It shows its plan, and asks before it changes anything."
 _SAME_FLAGS: Final = "It takes the connection flags of `check`."
-_SAVE_FIRST: Final = "Save a snapshot, because the repair discards old revisions."
 _WORK: Final = {
     Compact: "discard old revisions",
     Defragment: "defragment the database",
@@ -41,10 +40,9 @@ def offer_steps(plan: Plan, cluster: ClusterState, fault: str, *, saved: bool) -
         return
     endpoints = shell_word(",".join(one.endpoint for one in cluster.voters if one.endpoint))
     address = f" --endpoints {endpoints}" if endpoints else ""
-    if not saved and any(action.destroys_data for action in plan.actions):
-        yield Step(_sentences(fault, _SAVE_FIRST), f"etcdscope backup save .{address}")
-        fault = ""
     work, member_flag = _work(plan)
+    if not saved and any(action.destroys_data for action in plan.actions):
+        work = f"save a snapshot, {work}"
     disk_check = _disk_check(plan, cluster)
     downtime = blocks_quorum(cluster, _defragmented(plan))
     same_flags = "" if cluster.members else _SAME_FLAGS
