@@ -26,7 +26,7 @@ class Terminal:
         functions = [f'{t}() {{ {shlex.join(find(t, series).argv)} "$@"; }}' for t in tools]
         functions.append(f'etcdscope() {{ {shlex.quote(sys.executable)} -m etcdscope "$@"; }}')
         self._profile = "\n".join((*functions, SYSTEMCTL))
-        self._environment = {"PATH": os.environ["PATH"]}
+        self._environment = {"PATH": os.environ["PATH"], "XDG_STATE_HOME": str(directory)}
         if files := lab.certificates:
             paths = {"CACERT": files.ca, "CERT": files.cert, "KEY": files.key}
             self._environment |= {f"ETCDCTL_{name}": str(path) for name, path in paths.items()}

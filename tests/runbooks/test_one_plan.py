@@ -171,10 +171,10 @@ def test_a_full_database_waits_for_a_member_that_can_be_started():
 
     runbook = printed("quota-exhausted", cluster, variant="uncompacted")
 
-    start, wait, save, fix, restart = runbook.steps
+    start, wait, fix, restart = runbook.steps
     assert start.run == "systemctl start etcd   # on m3"
     assert "10.0.0.3:2379 etcdctl endpoint status" in wait.run
-    assert save.run.startswith("etcdscope backup save")
+    assert "save a snapshot" in fix.say
     assert re.fullmatch(r"etcdscope fix --endpoints \S+", fix.run)
     assert restart.say.startswith("While m3 is missing, do not stop or restart m1 or m2")
     assert runbook.alternatives[-1].title.startswith("If m3 cannot be brought back now")
@@ -185,7 +185,7 @@ def test_a_full_database_waits_for_a_member_that_can_be_started():
 def test_a_full_database_does_not_wait_for_a_member_that_may_take_hours(fault):
     cluster, _ = broken(3, [FAULTS["full"], FAULTS[fault]])
 
-    _, fix = printed("quota-exhausted", cluster).steps
+    (fix,) = printed("quota-exhausted", cluster).steps
 
     assert fix.run.endswith(" --allow-downtime")
     assert "reads wait too" in fix.say
@@ -237,7 +237,7 @@ def test_two_members_that_share_an_incident_are_both_started():
 def test_a_full_learner_is_promoted_before_the_space_is_freed():
     cluster = cluster_of(member(1), member(2, is_learner=True), alarms=(Alarm("NOSPACE", "a1"),))
 
-    promote, _, fix = printed("quota-exhausted", cluster, "a1").steps
+    promote, fix = printed("quota-exhausted", cluster, "a1").steps
 
     assert promote.run.endswith("member promote a2")
     assert fix.run.startswith("etcdscope fix --endpoints ")
