@@ -130,7 +130,7 @@ def flags(lab: Lab, name: str) -> list[str]:
 def authority(folder: Path) -> Certificates:
     """Return a certificate that all addresses of the API may show."""
     addresses = ("127.0.0.1", *API_ADDRESSES)
-    return Authority(folder / "pki").issue("kubernetes", addresses, timedelta(days=1))
+    return Authority(folder / "pki").issue("kubernetes.default.svc", addresses, timedelta(days=1))
 
 
 def kubeconfig(path: Path, server: str, ca: Path, token: str = TOKEN) -> Path:

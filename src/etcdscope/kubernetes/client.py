@@ -32,6 +32,8 @@ LINE_BYTES = 8 << 20
 _REFUSAL_BYTES = 1 << 16
 # A throttled request waits this long in all: client-go tries ten times, usually a second apart.
 THROTTLED_SECONDS = 10
+# Every API server's certificate has this name. A kubelet's lacks it, and no public CA signs it.
+APISERVER_NAME = "kubernetes.default.svc"
 Params = Mapping[str, str] | Sequence[tuple[str, str]]
 
 
@@ -166,7 +168,7 @@ class KubernetesClient:
                 protocols=protocols,
                 headers=await self._headers(self.server),
                 ssl=self._identity.tls() if tls else False,
-                server_hostname=(self._server_name or None) if tls else None,
+                server_hostname=self._expected_name(self.server) if tls else None,
                 max_msg_size=LINE_BYTES,
                 compress=0,
             ) as socket:
@@ -229,11 +231,19 @@ class KubernetesClient:
                 headers=[*own, *{"Accept-Encoding": "gzip", **more}.items()],
                 allow_redirects=False,  # no other server gets the token
                 ssl=self._identity.tls() if encrypted else False,
-                server_hostname=(self._server_name or None) if encrypted else None,
+                server_hostname=self._expected_name(url) if encrypted else None,
             )
         if date := parsedate_tz(answer.headers.get("Date", "")):
             self.clock_ahead = time.time() - mktime_tz(date)
         return answer
+
+    def _expected_name(self, url: str) -> str | None:
+        """Return the name that the server's certificate must have, or None for the URL's host.
+
+        Any node can announce an API server at an address for which it has a valid certificate.
+        """
+        is_configured = f"{url}/".startswith(f"{self.server.rstrip('/')}/")
+        return (self._server_name or None) if is_configured else APISERVER_NAME
 
     @asynccontextmanager
     async def _request_timeout(self, url: str) -> AsyncGenerator[None, None]:

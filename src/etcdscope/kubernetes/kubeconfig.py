@@ -161,6 +161,7 @@ class KubernetesSettings:
     ``namespace``: of etcd's pods, if that is not where their distribution runs them.
     ``debug_image``: of pods that may be created to ask etcd; empty: none may.
     ``program``: what the user typed to run etcdscope, for the commands that it prints.
+    ``kubelet_insecure_tls``: whether an unverified kubelet gets the token for kubelets.
     """
 
     kubeconfig: Path | None = None
@@ -171,7 +172,7 @@ class KubernetesSettings:
     program: str = "etcdscope"
     impersonation: Impersonation = _NOBODY
     request_seconds: float | None = None
-    kubelet_insecure_tls: bool = False
+    kubelet_insecure_tls: bool = True
 
     @property
     def kubectl_flags(self) -> tuple[str, ...]:

@@ -1,15 +1,17 @@
 """Where etcd is, by static pods of several kinds of clusters."""
 
+from datetime import timedelta
 from pathlib import Path
 
 import msgspec
 import pytest
 from tests.kubernetes import recorded
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
-from tests.kubernetes.stacked import kubeconfig
+from tests.kubernetes.stacked import kubeconfig, server_context
 
 from etcdscope.kubernetes import objects
 from etcdscope.kubernetes.client import KubernetesClient
+from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import Credentials, KubernetesSettings
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
@@ -23,6 +25,7 @@ from etcdscope.sources.kubernetes.discovery import (
 )
 from etcdscope.sources.kubernetes.opened import Kubernetes
 from etcdscope.sources.kubernetes.source import KubernetesSource
+from etcdscope_lab.certificates import Authority
 
 
 def etcd(node: str, **flags: str) -> StaticPod:
@@ -177,6 +180,24 @@ async def test_without_tls_only_the_server_of_the_kubeconfig_is_asked(tmp_path: 
             sources = [*kubernetes.sources()]
 
     assert sources == [KUBERNETES, f"{APISERVER_PREFIX}{host(api.url)}"]
+
+
+async def test_a_node_that_calls_itself_an_api_server_gets_no_token(tmp_path: Path) -> None:
+    """With serverTLSBootstrap, a node has a certificate of the cluster's CA for its address."""
+    cluster, address, day = Authority(tmp_path / "pki"), ["127.0.0.1"], timedelta(days=1)
+    node = server_context(cluster.issue("worker-1", address, day))
+    real = server_context(cluster.issue("kubernetes.default.svc", address, day))
+    login = Credentials(server="https://127.0.0.1:1", ca_file=cluster.ca, token=TOKEN)
+    async with (
+        serving(FakeKubernetes(), context=node) as impostor,
+        serving(FakeKubernetes(), context=real) as apiserver,
+        KubernetesClient(login) as client,
+    ):
+        status, _ = await client.get("/readyz", server=apiserver.url)
+        with pytest.raises(KubernetesError, match="not trusted"):
+            await client.get("/readyz", server=impostor.url)
+
+    assert (status, impostor.asked) == (200, [])
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.system
 
 
 @asynccontextmanager
-async def kubelet(folder, *, signed=True, insecure=False, in_pod=True):
+async def kubelet(folder, *, signed=True, insecure=True, in_pod=True, second_token=None):
     played = SimpleNamespace(requests=[], status=200, text=page(100))
 
     async def answer(request):
@@ -36,9 +36,15 @@ async def kubelet(folder, *, signed=True, insecure=False, in_pod=True):
     await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=tls).start()
     url = f"https://127.0.0.1:{runner.addresses[0][1]}"
     login = Credentials(server=url, ca_file=cluster.ca, token="ours", is_service_account=in_pod)
+    account = folder / "kubelet-account"
+    if second_token is not None:
+        account.mkdir()
+    if second_token:
+        (account / "token").write_text(second_token)
     try:
         async with KubernetesClient(login) as api:
-            source = KubeletSource("m1", KubeletAccess(api, login, "cp-1", url, insecure=insecure))
+            access = KubeletAccess(api, login, "cp-1", url, insecure=insecure, account=account)
+            source = KubeletSource("m1", access)
             source.pod, source.reports = UsageOwner("pod", "etcd-cp-1", "kube-system"), True
             yield source, played
     finally:
@@ -80,18 +86,39 @@ async def test_a_node_with_spare_cores_shows_only_a_limit_of_etcd(tmp_path):
     assert round(uses["cpu"].limit, 2) == 0.05
 
 
-async def test_a_self_signed_kubelet_gets_no_token(tmp_path):
-    async with kubelet(tmp_path, signed=False) as (source, played):
+@pytest.mark.parametrize(
+    ("settings", "remedy"),
+    [
+        ({}, "an account with only nodes/metrics"),
+        ({"second_token": "metrics", "insecure": False}, "kubelet-insecure-tls = false"),
+    ],
+    ids=["only the pod's token", "verification is required"],
+)
+async def test_a_self_signed_kubelet_gets_no_token(tmp_path, settings, remedy):
+    async with kubelet(tmp_path, signed=False, **settings) as (source, played):
         _, unseen = await read(source, 0.0)
 
     assert played.requests == []
     assert "serverTLSBootstrap" in unseen
-    assert "--kubelet-insecure-tls" in unseen
+    assert remedy in unseen
 
 
-async def test_the_user_may_accept_a_self_signed_kubelet(tmp_path):
-    async with kubelet(tmp_path, signed=False, insecure=True) as (source, played):
+@pytest.mark.parametrize("signed", [True, False])
+async def test_every_kubelet_is_read_with_the_second_token(tmp_path, signed):
+    async with kubelet(tmp_path, signed=signed, second_token="metrics") as (source, played):
         assert "cpu" in await after_two_samples(source, played)
+
+    assert {*played.requests} == {("/metrics/cadvisor", "Bearer metrics")}
+
+
+async def test_the_pods_token_never_replaces_a_missing_second_one(tmp_path):
+    async with kubelet(tmp_path, signed=False, second_token="") as (source, played):
+        _, unseen = await read(source, 0.0)
+        assert played.requests == []
+        (tmp_path / "kubelet-account" / "token").write_text("metrics")
+        assert "cpu" in await after_two_samples(source, played)
+
+    assert "kubelet-account/token" in unseen
 
 
 async def test_what_was_read_outlasts_a_refusal_with_its_age(tmp_path):

@@ -63,7 +63,9 @@ class ControlPlane:
         self._folder = lab.directory / "kubernetes"
         self._folder.mkdir()
         addresses = [member.address for member in lab.members]
-        self._tls = Authority(self._folder / "pki").issue("api", addresses, timedelta(days=365))
+        self._tls = Authority(self._folder / "pki").issue(
+            "kubernetes.default.svc", addresses, timedelta(days=365)
+        )
         self._tokens = {user: secrets.token_hex(16) for user in ("admin", *CONTROLLERS)}
         users = [f"{self._tokens['admin']},admin,admin,system:masters"]
         users += [f"{self._tokens[name]},system:{name},{name}" for name in CONTROLLERS]

@@ -285,7 +285,7 @@ def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
         namespace=one.namespace or "",
         program=cli.PROGRAM,
         impersonation=one.impersonation,
-        kubelet_insecure_tls=bool(one.kubelet_insecure_tls),
+        kubelet_insecure_tls=one.kubelet_insecure_tls is not False,
         request_seconds=_request_seconds(one.request_timeout or "0"),
     )
 

@@ -235,7 +235,8 @@ class Cluster:
         bool | None,
         Parameter(
             group=KUBERNETES,
-            help="In a pod, send its token to kubelets whose certificate cannot be verified.",
+            help="In a pod, also read kubelets whose certificate cannot be verified. They get only"
+            " the separate token for kubelets, never the pod's own. Default: true.",
         ),
     ] = None
     config: Annotated[

@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from math import inf
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     import aiohttp
 
 PATH: Final = "/metrics/cadvisor"
+# The chart mounts the token of an account here that may only get nodes/metrics.
+KUBELET_ACCOUNT: Final = Path("/run/etcdscope/kubelet")
 READ_SECONDS: Final = 8.0
 # If the kubelet cannot be read, the last result is used for this long.
 MAX_AGE_SECONDS: Final = 900.0
@@ -34,25 +37,44 @@ MAX_SAMPLES: Final = 50_000
 _PREFIXES: Final = tuple(f"{metric}{{".encode() for metric in CADVISOR_METRICS)
 _UNVERIFIED: Final = (
     "its certificate is not signed by the cluster's CA, so it got no token. Set"
-    " serverTLSBootstrap: true for the kubelet and approve its request, or accept the risk with"
-    " --kubelet-insecure-tls"
+    " serverTLSBootstrap: true for the kubelet and approve its request, or {}"
 )
 
 
 class KubeletAccess:
     """How one kubelet is reached.
 
-    A service account connects to the kubelet, which needs only ``get`` on ``nodes/metrics``. A
-    person's kubeconfig goes through the API server, which needs ``nodes/proxy``.
+    A pod connects to the kubelet, which needs only ``get`` on ``nodes/metrics``. It sends the token
+    in ``account`` if that directory exists, and then ``insecure`` skips the verification. The pod's
+    own token has more rights, so it goes only to a verified kubelet.
+
+    A person's kubeconfig goes through the API server, which needs ``nodes/proxy``.
     """
 
     def __init__(
-        self, api: KubernetesClient, login: Credentials, node: str, url: str, *, insecure: bool
+        self,
+        api: KubernetesClient,
+        login: Credentials,
+        node: str,
+        url: str,
+        *,
+        insecure: bool,
+        account: Path = KUBELET_ACCOUNT,
     ) -> None:
         self.node = node
         self._api, self._url = api, url
-        self._own_login = replace(login, server=url, server_name="", insecure=insecure)
         self._is_direct = login.is_service_account
+        self._own_login = replace(login, server=url, server_name="")
+        self._remedy = f"mount the token of an account with only nodes/metrics at {account}/token"
+        if self._is_direct and account.is_dir():
+            self._own_login = Credentials(
+                server=url,
+                ca_file=login.ca_file,
+                token_file=account / "token",
+                insecure=insecure,
+                request_seconds=login.request_seconds,
+            )
+            self._remedy = "remove kubelet-insecure-tls = false"
 
     def open(self) -> "AbstractAsyncContextManager[aiohttp.ClientResponse]":
         """Errors: KubernetesError."""
@@ -74,10 +96,10 @@ class KubeletAccess:
         if error.failure is Failure.PERMISSION_DENIED:
             resource = "nodes/metrics" if self._is_direct else "nodes/proxy"
             return f"the account may not get {resource}"
-        if not self._is_direct or error.status:
+        if not self._is_direct or error.status or error.failure is Failure.UNAUTHENTICATED:
             return error.detail.rstrip(".")
         if error.failure is Failure.TLS_UNTRUSTED:
-            return _UNVERIFIED
+            return _UNVERIFIED.format(self._remedy)
         return f"{self._url} cannot be reached ({error.failure.value})"
 
 

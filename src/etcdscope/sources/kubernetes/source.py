@@ -120,7 +120,7 @@ class KubernetesSource:
     async def read(self, endpoint: str, at: float) -> Reading:
         """Return the cached state. The first read waits for the initial lists."""
         poll = Poll(self.name, endpoint, at)
-        self._start_reflectors()
+        self._start_reflectors(self._reflectors)
         with suppress(TimeoutError):
             async with asyncio.timeout(INITIAL_LIST_SECONDS):
                 await asyncio.gather(
@@ -135,7 +135,8 @@ class KubernetesSource:
 
     async def pods(self) -> tuple[objects.PodObject, ...]:
         """Wait for the initial list, and return the static pods, or none if it failed."""
-        self._start_reflectors()
+        # A command that only looks for etcd, as in a CronJob, may read no other kinds.
+        self._start_reflectors(("nodes", "pods", *(f"pods in {name}" for name in self._extra_pods)))
         await asyncio.gather(*(r.tried.wait() for r in (self._pods, *self._extra_pods.values())))
         return tuple(self._pod_items())
 
@@ -152,7 +153,7 @@ class KubernetesSource:
 
     async def servers(self) -> tuple[objects.NodeObject, ...]:
         """Wait for the initial list, and return the control-plane nodes."""
-        self._start_reflectors()
+        self._start_reflectors(("nodes",))
         if "nodes" in self._reflectors:
             await self._nodes.tried.wait()
         return tuple(n for n in self._nodes.items.values() if objects.is_server(n))
@@ -185,9 +186,11 @@ class KubernetesSource:
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
-    def _start_reflectors(self) -> None:
-        """Start the reflectors, and re-raise the exception of any that has crashed."""
+    def _start_reflectors(self, kinds: Collection[str]) -> None:
+        """Start these reflectors, and re-raise the exception of any that has crashed."""
         for kind, reflector in self._reflectors.items():
+            if kind not in kinds:
+                continue
             task = self._tasks.get(kind)
             if task is None or task.done():
                 self._tasks[kind] = asyncio.create_task(reflector.run())
