@@ -77,7 +77,7 @@ def first_command(finding):
     ],
 )
 def test_the_title_names_the_culprit_and_the_first_step_limits_it(owner, pids, command):
-    host = cores(Consumer(owner, 1.7, pids=pids), Consumer(INDEXER, 0.2))
+    host = cores(Consumer(owner, 1.7, pids=pids, ties=()), Consumer(INDEXER, 0.2))
 
     (finding,) = findings(cpu_starved, SLOW | host)
 
@@ -197,6 +197,17 @@ def test_who_has_taken_the_memory_is_blamed_and_not_who_holds_most():
 def test_full_memory_alone_is_no_fault():
     assert findings(memory_shared, FINE | memory(300.0)) == []
     assert findings(memory_shared, memory(0.0), away={"m2": timing_out(5.0)}) == []
+
+
+def test_a_neighbour_is_not_blamed_for_the_memory_that_the_distribution_has_taken():
+    k3s = Consumer(UsageOwner("unit", "k3s.service"), 4.5 * GIB, growth=3 * GIB)
+    grown = (Consumer(BUILD, 3 * GIB, growth=1 * GIB, ties=()),)
+    use = ResourceUse(7.9 * GIB, 8 * GIB, 0.2 * GIB, grown, 300.0, distribution=k3s)
+
+    (finding,) = findings(memory_shared, using("memory", use), away={"m2": timing_out(5.0)})
+
+    assert finding.summary.endswith("user of the memory is k3s.service, which contains etcd")
+    assert first_command(finding) == "journalctl --unit k3s.service --lines 50"
 
 
 def test_an_export_masks_the_names():

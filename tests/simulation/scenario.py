@@ -97,7 +97,7 @@ def value(text: str) -> Value:
 def _taken(unit: str, capacity: str, stalls: str) -> ResourceUse:
     """Return a resource that is used up, nearly all of it by this unit."""
     whole = amount(capacity)
-    consumer = Consumer(UsageOwner(UNIT, unit), 0.9 * whole)
+    consumer = Consumer(UsageOwner(UNIT, unit), 0.9 * whole, ties=())
     return ResourceUse(whole, whole, consumers=(consumer,), stalls=amount(stalls))
 
 

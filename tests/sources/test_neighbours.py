@@ -40,9 +40,11 @@ class Machine:
         fields = [stat.get("state", "R"), stat.get("parent", 1), *[0] * 40]
         fields[9], fields[11], fields[13] = (stat.get(n, 0) for n in ("faults", "ticks", "reaped"))
         fields[19], fields[21], fields[36] = stat.get("started", 1), pages, stat.get("core", 1)
+        fields[3] = stat.get("session", pid)
         for directory in (f"proc/{pid}", f"proc/{pid}/task/{pid}"):
             self.write(f"{directory}/stat", f"{pid} ({name}) {' '.join(map(str, fields))}")
         self.write(f"proc/{pid}/cgroup", cgroup)
+        self.write(f"proc/{pid}/oom_score_adj", f"{stat.get('oom', 0)}\n")
         self.write(f"proc/{pid}/io", f"write_bytes: {written}\n")
         self.write(f"proc/{pid}/statm", f"{pages} {pages} 0")
         self.write(f"proc/{pid}/cmdline", f"{name}\0--password=secret\0")
@@ -56,9 +58,8 @@ class Machine:
         own = (self.root / f"proc/{ETCD}/cgroup").read_bytes()
         setup, paths = ProcessSetup(pid=ETCD), DataPaths(disk="sda")
         match = ProcessMatch(ETCD, 1, "S", paths, self.cgroups, own, setup=setup)
-        self.seen = self.neighbours.read(
-            HostPoll(self.files, at, frozenset({ETCD}), pool, disks), match
-        )
+        host = HostPoll(self.files, at, frozenset({ETCD}), pool, disks, f"{self.root}/pods")
+        self.seen = self.neighbours.read(host, match)
         return {one.key: one.value for one in self.seen if one.signal is RESOURCE_USE}
 
 
@@ -196,13 +197,14 @@ def test_only_those_in_a_full_cgroup_compete_for_it(machine):
         (f"0::/system.slice/docker-{'c' * 64}.scope", f"container {'c' * 12}"),
         ("0::/system.slice/cron.service", "program dd"),
         ("0::/user.slice/user-7.slice/user@7.service/app.slice/term.service", "program dd"),
-        pytest.param("0::/system.slice/k3s.service", "program dd", id="the unit of etcd"),
+        ("0::/system.slice/backup.service/payload", "backup.service"),
+        pytest.param("0::/system.slice/store.service", "program dd", id="the unit of etcd"),
     ],
 )
 def test_the_owner_follows_from_the_cgroup(machine, cgroup, label):
     machine.write(f"pods/shop_web-0_{UID}/log", "")
     machine.process(21, "dd", cgroup=f"{cgroup}\n")
-    owners = Owners(machine.files, b"0::/system.slice/k3s.service\n", f"{machine.root}/pods")
+    owners = Owners(machine.files, b"0::/system.slice/store.service\n", f"{machine.root}/pods")
 
     assert owners.of(21, "dd").label == label
 

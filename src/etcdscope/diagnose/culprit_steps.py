@@ -1,28 +1,33 @@
 """The first step of an incident whose reason is known: limit the culprit, or lift etcd's limit.
 
+A culprit that `spared.py` spares gets a step that only investigates.
 Names are users' text. They reach a step only as placeholders, which are checked for the shell.
 """
 
 import json
 import shlex
+import zlib
 from typing import Final
 
 from etcdscope.diagnose.placeholders import ShellText
+from etcdscope.diagnose.spared import why_spared
 from etcdscope.model.culprit import ResourceShortage, ShortageReason
 from etcdscope.model.incident import Step
+from etcdscope.model.records import replace
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.usage import (
     CLIENT,
     CONTAINER,
     CPU,
     DISK,
+    HOLD_LISTS,
     MEMORY,
     POD,
+    PROGRAM,
     UNIT,
+    WITH_ETCD,
     Consumer,
-    UsageOwner,
 )
-from etcdscope.model.values.kubernetes import CONTROL_PLANE_NAMESPACES
 
 # The suggested limit, as a share of what the culprit uses now.
 LIMIT_SHARE: Final = 0.25
@@ -58,17 +63,21 @@ _MOVE_POD: Final = Step(
     " returns. Give its workload a limit, and uncordon the node afterwards.",
     "kubectl cordon {member_node} && kubectl -n {culprit_namespace} delete pod {culprit_name}",
 )
-_RELIEVE_POD: Final = Step(
-    "Find out what keeps {culprit} busy, and reduce that load. The cluster may need this pod.",
-    "kubectl -n {culprit_namespace} logs {culprit_name} --tail 50",
+_HOLD_LISTS: Final = Step(
+    "Stop the lists of {listed} by {culprit} until it paginates or watches. They then wait, and"
+    " fail with status 429; its other requests go on. To undo that, run"
+    " `kubectl delete flowschema,prioritylevelconfiguration {hold_name}`.",
+    "echo {hold_manifests} | kubectl apply -f -",
 )
-# The priority level catch-all has the fewest seats, and rejects what does not fit into them.
-_THROTTLE_CLIENT: Final = Step(
-    "Throttle the lists of {culprit} until it paginates or watches. To undo that, delete the"
-    " FlowSchema throttled-lists.",
-    "echo {flow_schema} | kubectl apply -f -",
-)
-_RELIEVE_CLIENT: Final = Step("Find out in its log why {culprit} lists again and again.")
+_INVESTIGATE: Final = "Find out what keeps {culprit} busy, and reduce that load."
+_INVESTIGATIONS: Final = {
+    POD: Step(_INVESTIGATE, "kubectl -n {culprit_namespace} logs {culprit_name} --tail 50"),
+    UNIT: Step(_INVESTIGATE, "journalctl --unit {culprit_name} --lines 50" + _ON_HOST),
+    CONTAINER: Step(_INVESTIGATE, "docker logs --tail 50 {culprit_name}" + _ON_HOST),
+    PROGRAM: Step(_INVESTIGATE, "ps -f -p {culprit_pids}" + _ON_HOST),
+    CLIENT: Step("Find out in its log why {culprit} lists again and again."),
+}
+_LEAVE_IT: Final = " Do not limit or stop it: {}."
 _OWN_LIMITS: Final = {
     CPU: ("Raise or remove etcd's CPU limit.", "CPUQuota="),
     DISK: ("Raise or remove the limit on etcd's writes.", "IOWriteBandwidthMax= IOWriteIOPSMax="),
@@ -83,8 +92,8 @@ def first_steps(shortage: ResourceShortage | None) -> tuple[Step, ...]:
     """Return the steps that come before the detector's own."""
     if shortage is None:
         return ()
-    if shortage.culprit:
-        return (_for_culprit(shortage.resource, shortage.culprit),)
+    if culprit := _addressed(shortage):
+        return (_for_culprit(shortage.resource, culprit),)
     if shortage.reason is ShortageReason.OWN_LIMIT:
         say, unlimited = _OWN_LIMITS[shortage.resource]
         run = f"systemctl set-property {{etcd_unit}} {unlimited}{_ON_HOST}"
@@ -93,12 +102,30 @@ def first_steps(shortage: ResourceShortage | None) -> tuple[Step, ...]:
     return (_DEVICES[shortage.resource],) if is_device else ()
 
 
+def writer_step(writer: Consumer, who: str) -> Step:
+    """Return the first step for a database that a writer fills. ``who``: its name in a sentence."""
+    if why := why_spared(writer):
+        say = f"Find out why {who} writes so much: that fills the database."
+        return Step(say + _LEAVE_IT.format(why))
+    return Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
+
+
+def _addressed(shortage: ResourceShortage) -> Consumer | None:
+    if unit := shortage.busy_distribution:
+        return replace(unit, ties=(WITH_ETCD,))
+    return shortage.culprit
+
+
 def _for_culprit(resource: str, culprit: Consumer) -> Step:
     owner = culprit.owner
+    if why := why_spared(culprit):
+        step = _INVESTIGATIONS.get(owner.kind, Step(_INVESTIGATE))
+        has_command = owner.kind != PROGRAM or culprit.pids
+        return Step(step.say + _LEAVE_IT.format(why), step.run if has_command else "")
     if owner.kind == CLIENT:
-        return _RELIEVE_CLIENT if _is_system(owner) else _THROTTLE_CLIENT
+        return _HOLD_LISTS
     if owner.kind == POD:
-        return _RELIEVE_POD if owner.namespace in CONTROL_PLANE_NAMESPACES else _MOVE_POD
+        return _MOVE_POD
     if step := _LIMITS.get((owner.kind, resource)):
         return Step(step.say, step.run + _ON_HOST)
     step = _END if resource == MEMORY else _PAUSE
@@ -107,47 +134,57 @@ def _for_culprit(resource: str, culprit: Consumer) -> Step:
     return Step(step.say, step.run + _ON_HOST)
 
 
-def _is_system(client: UsageOwner) -> bool:
-    return client.namespace in CONTROL_PLANE_NAMESPACES or client.name.startswith("system:")
-
-
 def step_values(shortage: ResourceShortage, host: str) -> dict[str, str]:
     """Return the placeholders of ``first_steps``. ``host``: the name of the member."""
     values = {"culprit_host": host, "etcd_unit": shortage.unit, "disk": shortage.device}
-    if culprit := shortage.culprit:
+    if culprit := _addressed(shortage):
         limit = LIMIT_SHARE * culprit.amount
         values |= {
             "culprit": culprit.owner.label,
             "culprit_name": culprit.owner.name,
             "culprit_namespace": culprit.owner.namespace,
             "culprit_pids": ShellText(" ".join(map(str, culprit.pids))),
-            "flow_schema": _flow_schema(culprit.owner),
             "limit_cores": f"{max(limit, 0.01):.2f}",
             "limit_percent": _round_number(100 * limit),
             "limit_kib": _round_number(limit / 1024),
         }
+        values |= _hold_values(culprit) if culprit.owner.kind == CLIENT else {}
     return {name: value for name, value in values.items() if value}
 
 
-def _flow_schema(client: UsageOwner) -> ShellText:
-    """Return the manifest as one quoted word."""
+def _hold_values(culprit: Consumer) -> dict[str, str]:
+    """Return a priority level without seats, and a flow schema that sends the lists to it.
+
+    Seats limit concurrency, not rate: even one lets a client list as fast as it can. The level must
+    queue, because one that rejects admits a request whenever it is idle (queueset.go in
+    k8s.io/apiserver). Each hold has a name of its own, so that a second one keeps the first.
+    """
+    client, listed = culprit.owner, shell_word(culprit.target, "RESOURCE")
     user = f"system:serviceaccount:{client.namespace}:" * bool(client.namespace) + client.name
-    everything = {name: ["*"] for name in ("apiGroups", "resources", "namespaces")}
-    rule = {
-        "subjects": [{"kind": "User", "user": {"name": shell_word(user, "USER")}}],
-        "resourceRules": [{"verbs": ["list"], **everything, "clusterScope": True}],
+    user = shell_word(user, "USER")
+    name = f"{HOLD_LISTS}{zlib.crc32(f'{user} {listed}'.encode()):08x}"
+    limited = {
+        "nominalConcurrencyShares": 0,
+        "borrowingLimitPercent": 0,
+        "limitResponse": {"type": "Queue", "queuing": {"queues": 1, "handSize": 1}},
     }
-    manifest = {
-        "apiVersion": "flowcontrol.apiserver.k8s.io/v1",
-        "kind": "FlowSchema",
-        "metadata": {"name": "throttled-lists"},
-        "spec": {
+    anywhere = {"apiGroups": ["*"], "namespaces": ["*"], "clusterScope": True}
+    rule = {
+        "subjects": [{"kind": "User", "user": {"name": user}}],
+        "resourceRules": [{"verbs": ["list"], "resources": [listed], **anywhere}],
+    }
+    specs = {
+        "PriorityLevelConfiguration": {"type": "Limited", "limited": limited},
+        "FlowSchema": {
             "matchingPrecedence": 900,
-            "priorityLevelConfiguration": {"name": "catch-all"},
+            "priorityLevelConfiguration": {"name": name},
             "rules": [rule],
         },
     }
-    return ShellText(shlex.quote(json.dumps(manifest, separators=(",", ":"))))
+    head = {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "metadata": {"name": name}}
+    items = [{"kind": kind, **head, "spec": spec} for kind, spec in specs.items()]
+    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, separators=(",", ":"))
+    return {"listed": listed, "hold_name": name, "hold_manifests": ShellText(shlex.quote(text))}
 
 
 def _round_number(number: float) -> str:

@@ -17,7 +17,7 @@ from etcdscope.model.commands.change_wording import (
     describe_keys,
     plural,
 )
-from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeSummary
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeRow, ChangeSummary
 from etcdscope.model.culprit import NEIGHBOUR_EVIDENCE
 from etcdscope.model.finding import Evidence, Finding
 from etcdscope.model.records import replace
@@ -30,6 +30,7 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.text.formatting import count, share, size
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.usage import WRITER, Consumer, UsageOwner
 from etcdscope.model.values.logs import REQUEST_SLOW
 
 FILLS_QUOTA: Final = frozenset({"quota-exhausted", "quota-forecast", "quota-near"})
@@ -56,7 +57,11 @@ def with_load(
 
     def named(finding: Finding) -> Finding:
         if finding.detector in WRITE_CAUSES:
-            loads = [*_writers(window, tracks.values())]
+            summary = _current_changes(window, tracks.values())
+            if summary is None or (loudest := summary.loudest) is None:
+                return finding
+            finding = replace(finding, writer=_as_culprit(loudest))
+            loads = [_writers(summary, loudest)]
         elif finding.detector in READ_CAUSES:
             if shortage := list_shortage(window):
                 finding = with_shortage(finding, shortage)
@@ -78,16 +83,24 @@ def loudest_writers(evidence: Sequence[Evidence]) -> frozenset[str]:
     return frozenset(str(one.value) for one in evidence if one.signal in names)
 
 
-def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:
+def _current_changes(window: Window, tracks: Iterable[Track]) -> ChangeSummary | None:
     point = window.last(CHANGES_ENDPOINT, CHANGES)
     if point is None or not isinstance(summary := point.value, ChangeSummary):
-        return
+        return None
     ongoing = (t for t in tracks if t.finding.detector in WRITE_CAUSES and t.present(window.now))
     began = min((track.since for track in ongoing), default=window.now)
     written_since = not 0 < window.persisted.revision.value <= summary.to_revision
     is_outdated = written_since and point.at < began - _EARLIER_SECONDS
-    if (loudest := summary.loudest) is None or is_outdated:
-        return
+    return None if is_outdated else summary
+
+
+def _as_culprit(row: ChangeRow) -> Consumer:
+    """Outside Kubernetes, only the first directory of its keys hints at the writer: /calico."""
+    name = row.writer if row.resource else row.prefix.strip("/").partition("/")[0]
+    return Consumer(UsageOwner(WRITER, name, row.namespace), row.bytes, target=row.resource)
+
+
+def _writers(summary: ChangeSummary, loudest: ChangeRow) -> _Load:
     extent = f"of {size(summary.bytes)} in the revisions"
     extent += f" {count(summary.from_revision + 1)} to {count(summary.to_revision)}"
     evidence = [
@@ -111,7 +124,7 @@ def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:
         for row in summary.rows
         if row != loudest
     )
-    yield change_headline(summary), tuple(evidence)
+    return change_headline(summary), tuple(evidence)
 
 
 def _named(signal: str, name: str, says: str, source: str = CHANGES.source) -> Evidence:

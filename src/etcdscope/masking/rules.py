@@ -182,7 +182,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         **_each(opaque, "statefulset claim unit data_dir wal_dir"),
     },
     location.ProcessSetup: {"platform": word, **_each(opaque, "unit data_dir wal_dir")},
-    usage.Consumer: {"target": key},
+    usage.Consumer: {"target": key, "ties": word},
     usage.UsageOwner: {"kind": word, "name": opaque, "namespace": key},
     usage.ResourceUse: {"source": word},
     logs.LogEvent: {

@@ -38,6 +38,12 @@ class ResourceShortage(Struct, frozen=True):
         return self.reason, self.culprit.owner if self.culprit else None
 
     @property
+    def busy_distribution(self) -> Consumer | None:
+        """Return the distribution's unit that contains etcd, if it has most of the use."""
+        unit = self.use.distribution if self.reason is ShortageReason.NOBODY else None
+        return unit if unit and unit.amount > self.use.used / 2 else None
+
+    @property
     def evidence_name(self) -> str:
         """Return a name such as ``cpu_neighbour``. An incident's title follows from it."""
         return f"{self.resource}_{self.reason}"

@@ -7,6 +7,7 @@ from typing import Annotated, Self
 from msgspec import Meta, Struct, field
 
 from etcdscope.model.culprit import ResourceShortage
+from etcdscope.model.usage import Consumer
 
 Share = Annotated[float, Meta(ge=0, le=1)]
 
@@ -135,6 +136,7 @@ class Finding(Struct, frozen=True):
     ``variant``: selects one of the detector's ``runbook_variants``.
     ``shortage``: why the member lacks a resource, if that is known.
     ``clients_get``: the clause on the clients' requests with which the summary begins, if any.
+    ``writer``: who writes most, if the finding is about writes and that is known.
     """
 
     subject: Subject
@@ -154,6 +156,7 @@ class Finding(Struct, frozen=True):
     variant: str = ""
     shortage: ResourceShortage | None = None
     clients_get: str = ""
+    writer: Consumer | None = None
 
     @property
     def text(self) -> str:

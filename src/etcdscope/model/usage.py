@@ -7,23 +7,35 @@ from msgspec import Struct
 
 CPU, MEMORY, DISK, LISTS = "cpu", "memory", "disk", "lists"
 POD, UNIT, CONTAINER, PROGRAM, CLIENT = "pod", "unit", "container", "program", "client"
+WRITER: Final = "writer"
 # The sources as they are shown with evidence, and the endpoints of all but the host in a window.
 HOST, KUBELET, CADVISOR, REQUESTS = "host", "kubelet", "cAdvisor", "API server requests"
 NEIGHBOURS_PREFIX: Final = "neighbours:"
 LISTS_ENDPOINT: Final = "neighbours:lists"
 MAX_CONSUMERS: Final = 3
+# The names of the priority levels that stop the lists of a client begin with this.
+HOLD_LISTS: Final = "hold-lists-"
+
+# What ties an owner to etcd or to the control plane. None: that could not be examined.
+Ties = tuple[str, ...] | None
+WITH_ETCD: Final = "with-etcd"  # it contains a member, has started one, or shares its cgroup
+STATIC_POD: Final = "static-pod"
+SYSTEM_PROGRAM: Final = "system-program"  # it contains a part of the control plane or of the node
+PRIORITY: Final = "priority"  # the OOM killer spares it, as it does system-node-critical pods
+HOST_NETWORK: Final = "host-network"
 
 # Kubernetes generates suffixes without vowels (SafeEncodeString in apimachinery's util/rand).
 _RANDOM: Final = "[bcdfghjklmnpqrstvwxz2456789]"
+_DAEMON_SET_OR_JOB: Final = "DaemonSet or Job"
 _WORKLOADS: Final = (
     ("CronJob", rf"(.+)-[0-9]{{8}}-{_RANDOM}{{5}}"),
     ("Deployment", rf"(.+)-{_RANDOM}{{6,10}}-{_RANDOM}{{5}}"),
-    ("DaemonSet or Job", rf"(.+)-{_RANDOM}{{5}}"),
+    (_DAEMON_SET_OR_JOB, rf"(.+)-{_RANDOM}{{5}}"),
 )
 
 
 class UsageOwner(Struct, frozen=True, order=True):
-    """A pod, a systemd unit, a container, a program, or a user of the API server."""
+    """A pod, a systemd unit, a container, a program, a user of the API server, or a writer."""
 
     kind: str
     name: str
@@ -47,6 +59,10 @@ class UsageOwner(Struct, frozen=True, order=True):
         matches = ((kind, re.fullmatch(pattern, self.name)) for kind, pattern in _WORKLOADS)
         return next((f"{kind} {match[1]}" for kind, match in matches if match), "")
 
+    @property
+    def may_be_of_daemon_set(self) -> bool:
+        return self.workload.startswith(_DAEMON_SET_OR_JOB)
+
 
 class Consumer(Struct, frozen=True):
     """The use of one owner, with its processes, or the pods of its workload, summed.
@@ -56,7 +72,8 @@ class Consumer(Struct, frozen=True):
     ``seconds``: for how long it is known to have used about that much.
     ``parts``: the number of its busy processes or pods.
     ``pids``: of the busiest processes, if a shell on the host sees the same ones.
-    ``target``: the resource that a client lists most.
+    ``target``: the resource that a client lists most, or that a writer writes most.
+    ``ties``: of all its parts.
     """
 
     owner: UsageOwner
@@ -66,6 +83,7 @@ class Consumer(Struct, frozen=True):
     parts: int = 1
     pids: tuple[int, ...] = ()
     target: str = ""
+    ties: Ties = None
 
 
 class ResourceUse(Struct, frozen=True):
@@ -74,6 +92,8 @@ class ResourceUse(Struct, frozen=True):
     ``used``: by everyone, and ``own`` by etcd.
     ``capacity``: the cores or the memory that the member competes for; 0 for other resources.
     ``consumers``: the largest users other than etcd, the largest first.
+    ``distribution``: the use of the unit of k3s or another distribution that contains etcd. It
+        counts as etcd's own, and is never a culprit.
     ``stalls``: for CPU, the seconds a second that the member's threads waited for a core. For
         memory, its major page faults a second. None if that is not known.
     ``limit``: the member's own limit, if it has reached it. ``limit_counts_writes``: that of a disk
@@ -90,3 +110,4 @@ class ResourceUse(Struct, frozen=True):
     limit_counts_writes: bool = False
     source: str = HOST
     age: float = 0.0
+    distribution: Consumer | None = None

@@ -9,11 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from math import isfinite
 from typing import Final, NamedTuple
 
+from etcdscope.model.knowledge.control_plane import is_distribution_unit
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
-from etcdscope.model.text.printable import one_line
-from etcdscope.model.usage import CPU, DISK, MEMORY, POD, UNIT, ResourceUse, UsageOwner
-from etcdscope.sources.consumers import ConsumerRanking, Usage, use_observations
+from etcdscope.model.usage import CPU, DISK, MEMORY, UNIT, ResourceUse, UsageOwner
+from etcdscope.sources.cadvisor_owners import CgroupOwners, owner_of
+from etcdscope.sources.consumers import ConsumerRanking, Usage, total_of, use_observations
 
 CPU_SECONDS: Final = "container_cpu_usage_seconds_total"
 CPU_WAITING: Final = "container_pressure_cpu_waiting_seconds_total"
@@ -33,9 +34,6 @@ NODE_WRITTEN: Final = "node_disk_written_bytes_total"
 NODE_METRICS: Final = (NODE_CPU, NODE_MEMORY, NODE_AVAILABLE, NODE_WRITTEN)
 
 BUSY_CORES_RATIO, FULL_MEMORY_RATIO, THROTTLED_RATIO = 0.85, 0.85, 0.25
-# The label of a container's series that the runtime's sandbox has.
-_SANDBOX: Final = "POD"
-_MAX_NAME_CHARS: Final = 253
 
 
 class NodeSample(NamedTuple):
@@ -61,6 +59,7 @@ class NodeUsage:
     def __init__(self, source: str) -> None:
         self._source = source
         self._series: dict[tuple[object, ...], _Series] = {}
+        self._owners = CgroupOwners(())
         self._plentiful_memory: dict[UsageOwner, float] | None = None
         self._rankings = defaultdict[str, ConsumerRanking](ConsumerRanking)
 
@@ -79,18 +78,11 @@ class NodeUsage:
             else:
                 series[key] = before
         self._series = series
+        self._owners = CgroupOwners(one.last.labels for one in series.values())
 
     def uses(self, etcd_pod: UsageOwner | None, now: float) -> dict[str, ResourceUse]:
-        """Return the scarce resources. Without ``etcd_pod``, etcd is the container of that name."""
-        own = etcd_pod or next(
-            (
-                _owner(one.last.labels)
-                for one in self._of(CPU_SECONDS)
-                if one.last.labels.get("container") == "etcd"
-                or one.last.labels.get("id", "").endswith("/etcd.service")
-            ),
-            None,
-        )
+        """Return the scarce resources. Without ``etcd_pod``, etcd is found by its name."""
+        own = etcd_pod or self._owners.etcd()
         uses = {
             CPU: self._cpu(own, now),
             MEMORY: self._memory(own, now),
@@ -114,7 +106,7 @@ class NodeUsage:
     def _rates(self, metric: str, **labels: str) -> dict[UsageOwner | None, float]:
         rates = defaultdict[UsageOwner | None, float](float)
         for one in self._of(metric, **labels):
-            if one.rate is not None and (owner := _owner(one.last.labels)):
+            if one.rate is not None and (owner := owner_of(one.last.labels)):
                 rates[owner] += one.rate
         return dict(rates)
 
@@ -127,14 +119,22 @@ class NodeUsage:
         now: float,
     ) -> ResourceUse:
         before = self._plentiful_memory if resource == MEMORY else None
-        usages = (
-            Usage(owner, amount, 0.0 if before is None else max(amount - before.get(owner, 0), 0))
+        usages = [
+            Usage(
+                owner,
+                amount,
+                0.0 if before is None else max(amount - before.get(owner, 0), 0),
+                ties=self._owners.ties(owner, own),
+            )
             for owner, amount in amounts.items()
-            if owner and owner != own and amount > 0
-        )
+            if owner and amount > 0
+        ]
         period = min((one.period for one in self._of(CPU_SECONDS) if one.period), default=0.0)
-        consumers = self._rankings[resource].largest(usages, now, period)
-        return replace(use, own=amounts.get(own, 0.0), consumers=consumers)
+        others = (one for one in usages if one.owner != own)
+        consumers = self._rankings[resource].largest(others, now, period)
+        is_distribution = own and own.kind == UNIT and is_distribution_unit(own.name)
+        unit = total_of(own, usages) if is_distribution else None
+        return replace(use, own=amounts.get(own, 0.0), consumers=consumers, distribution=unit)
 
     def _cpu(self, own: UsageOwner | None, now: float) -> ResourceUse | None:
         cores = self._rates(CPU_SECONDS)
@@ -153,7 +153,7 @@ class NodeUsage:
     def _memory(self, own: UsageOwner | None, now: float) -> ResourceUse | None:
         held = defaultdict[UsageOwner | None, float](float)
         for one in self._of(WORKING_SET):
-            if owner := _owner(one.last.labels):
+            if owner := owner_of(one.last.labels):
                 held[owner] += one.last.value
         total, available = self._value(NODE_MEMORY), self._value(NODE_AVAILABLE)
         capacity = self._value(MEMORY_BYTES) or total
@@ -166,7 +166,7 @@ class NodeUsage:
 
     def _disk(self, own: UsageOwner | None, now: float) -> ResourceUse | None:
         """etcd's disk is the one to which it has written most."""
-        of_etcd = (one.last for one in self._of(WRITTEN) if _owner(one.last.labels) == own)
+        of_etcd = (one.last for one in self._of(WRITTEN) if owner_of(one.last.labels) == own)
         busiest = max(of_etcd, key=lambda sample: sample.value, default=None) if own else None
         if busiest is None or not busiest.value:
             return None
@@ -178,17 +178,6 @@ class NodeUsage:
             sum(written.values()),
         )
         return self._use(DISK, ResourceUse(used), written, own, now) if used else None
-
-
-def _owner(labels: Mapping[str, str]) -> UsageOwner | None:
-    """Return None for the cgroups that sum up others, such as a pod's own and the root."""
-    if pod := labels.get("pod"):
-        namespace = one_line(labels.get("namespace", ""), _MAX_NAME_CHARS)
-        is_container = labels.get("container", "") not in ("", _SANDBOX)
-        return UsageOwner(POD, one_line(pod, _MAX_NAME_CHARS), namespace) if is_container else None
-    parent, _, name = labels.get("id", "").rpartition("/")
-    is_unit = parent == "/system.slice" and name.endswith(".service")
-    return UsageOwner(UNIT, one_line(name, _MAX_NAME_CHARS)) if is_unit else None
 
 
 def node_observations(uses: Mapping[str, ResourceUse]) -> Iterator[Observation]:

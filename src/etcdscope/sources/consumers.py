@@ -6,13 +6,16 @@ from typing import Final, NamedTuple
 
 from etcdscope.model.reading import Observation
 from etcdscope.model.signal import NEIGHBOUR_USE, RESOURCE_USE
-from etcdscope.model.usage import MAX_CONSUMERS, Consumer, ResourceUse, UsageOwner
+from etcdscope.model.text.regex import regex
+from etcdscope.model.usage import MAX_CONSUMERS, Consumer, ResourceUse, Ties, UsageOwner
 
 MAX_PIDS: Final = 16
 # An owner whose use has doubled, or has paused for this long, has begun anew.
 PAUSE_SECONDS: Final = 45.0
 # Smaller users get no line in a chart, which keeps the number of stored series small.
 CHARTED_SHARE: Final = 0.2
+# The UID of a static pod is a hash of its manifest. That of any other pod has dashes.
+_STATIC_POD: Final = regex(r"[/-]pod[0-9a-f]{32}(?![0-9a-f])")
 
 
 class Usage(NamedTuple):
@@ -24,6 +27,7 @@ class Usage(NamedTuple):
     pid: int = 0
     age: float = float("inf")
     target: str = ""
+    ties: Ties = None
 
 
 class _Run(NamedTuple):
@@ -59,10 +63,27 @@ class ConsumerRanking:
             run = _Run(now - min(period, max(one.age for one in parts)), now, amount)
         self._runs[key] = _Run(run.began, now, max(run.highest, amount))
         pids = tuple(sorted(one.pid for one in parts[:MAX_PIDS] if one.pid))
-        largest = parts[0]
+        largest, seconds = parts[0], now - run.began
         return Consumer(
-            largest.owner, amount, growth, now - run.began, len(parts), pids, largest.target
+            largest.owner, amount, growth, seconds, len(parts), pids, largest.target, _ties(parts)
         )
+
+
+def _ties(parts: list[Usage]) -> Ties:
+    """A step against an owner hits all its parts, so one that is tied or unknown decides."""
+    ties = tuple(sorted({tie for one in parts for tie in one.ties or ()}))
+    return ties if ties or all(one.ties is not None for one in parts) else None
+
+
+def total_of(owner: UsageOwner | None, usages: Iterable[Usage]) -> Consumer | None:
+    """Return the use of one owner, if it has any."""
+    parts = [one for one in usages if one.owner == owner]
+    amount, growth = sum(one.amount for one in parts), sum(one.growth for one in parts)
+    return Consumer(parts[0].owner, amount, growth) if parts else None
+
+
+def is_of_static_pod(cgroup: str) -> bool:
+    return _STATIC_POD.search(cgroup) is not None
 
 
 def use_observations(resource: str, use: ResourceUse) -> Iterator[Observation]:

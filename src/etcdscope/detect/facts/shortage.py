@@ -97,7 +97,8 @@ def standing_out(use: ResourceUse) -> Consumer | None:
         return None
     largest, *others = use.consumers
     rival = max((other.amount for other in others), default=0.0)
-    is_clear = largest.amount >= max(CULPRIT_SHARE * use.used, CULPRIT_FACTOR * rival, use.own)
+    own = use.distribution.amount if use.distribution else use.own
+    is_clear = largest.amount >= max(CULPRIT_SHARE * use.used, CULPRIT_FACTOR * rival, own)
     return largest if is_clear else None
 
 
@@ -202,12 +203,15 @@ def _judge_memory(use: ResourceUse) -> Verdict:
     """Who has taken the memory matters more than who has always had much of it."""
     if use.limit:
         return ShortageReason.OWN_LIMIT, None
-    growth = sorted((0.0, 0.0, *(one.growth for one in use.consumers)))
+    users = (*use.consumers, *filter(None, [use.distribution]))
+    growth = sorted((0.0, 0.0, *(one.growth for one in users)))
     if sum(growth) < CULPRIT_GROWTH_SHARE * use.capacity:
         return neighbour_or_nobody(use)
-    if growth[-1] < max(CULPRIT_GROWTH_SHARE * use.capacity, CULPRIT_FACTOR * growth[-2]):
-        return ShortageReason.NOBODY, None
-    return ShortageReason.NEIGHBOUR, max(use.consumers, key=lambda one: one.growth)
+    grown = max(users, key=lambda one: one.growth, default=None)
+    is_clear = growth[-1] >= max(CULPRIT_GROWTH_SHARE * use.capacity, CULPRIT_FACTOR * growth[-2])
+    if is_clear and grown is not use.distribution:
+        return ShortageReason.NEIGHBOUR, grown
+    return ShortageReason.NOBODY, None
 
 
 def thrashing(window: Window, member: str) -> ResourceShortage | None:

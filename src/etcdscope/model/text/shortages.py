@@ -85,10 +85,13 @@ def _without_culprit(shortage: ResourceShortage) -> str:
 
 def _without_one_user(shortage: ResourceShortage) -> str:
     use, noun = shortage.use, _NOUNS[shortage.resource]
+    if unit := shortage.busy_distribution:
+        return f"the largest user of the {noun} is {unit.owner.label}, which contains etcd"
     if use.own > use.used / 2:
         return f"etcd itself is the largest user of the {noun}"
     seen = sum(consumer.amount for consumer in use.consumers)
-    if len(use.consumers) < MAX_CONSUMERS and seen + use.own < use.used / 2:
+    seen += use.distribution.amount if use.distribution else use.own
+    if len(use.consumers) < MAX_CONSUMERS and seen < use.used / 2:
         return f"etcdscope cannot see who uses most of the {noun}"
     return f"no single user of the {noun} stands out"
 

@@ -13,16 +13,18 @@ from threading import Lock
 from typing import Final, NamedTuple
 
 from etcdscope.model.reading import Observation
-from etcdscope.model.usage import CPU, DISK, MEMORY, Consumer, ResourceUse
-from etcdscope.sources.consumers import ConsumerRanking, Usage, use_observations
+from etcdscope.model.records import replace
+from etcdscope.model.usage import CPU, DISK, MEMORY, ResourceUse
+from etcdscope.sources.consumers import ConsumerRanking, Usage, total_of, use_observations
 from etcdscope.sources.procfs import scarcity
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.machine import Disk
 from etcdscope.sources.procfs.matches import ProcessMatch
-from etcdscope.sources.procfs.owners import Owners
+from etcdscope.sources.procfs.owners import POD_LOGS, Owners
 from etcdscope.sources.procfs.process_table import ProcessTable, rates, read_table
 from etcdscope.sources.procfs.scarcity import MemoryPool, WriteLimit
 from etcdscope.sources.procfs.storage import disk_of
+from etcdscope.sources.procfs.ties import HostTies
 
 # The cores are scarce if they are this busy, and etcd's threads wait for this share of the time.
 BUSY_CORES_RATIO, WAITING_RATIO = 0.8, 0.1
@@ -51,6 +53,7 @@ class HostPoll(NamedTuple):
     members: frozenset[int]
     memory: MemoryPool | None
     disks: Mapping[str, Disk]
+    pod_logs: str = POD_LOGS
 
 
 class _Counters(NamedTuple):
@@ -176,25 +179,37 @@ class _Poll:
     def _own(self, amounts: Mapping[int, float]) -> float:
         return sum(amounts.get(pid, 0.0) for pid in self._host.members)
 
-    def _consumers(
-        self, resource: str, amounts: Mapping[int, float], growth: Mapping[int, float] | None = None
-    ) -> tuple[Consumer, ...]:
+    def _with_users(
+        self,
+        resource: str,
+        use: ResourceUse,
+        amounts: Mapping[int, float],
+        growth: Mapping[int, float] | None = None,
+    ) -> ResourceUse:
+        """``amounts``: of the processes other than members."""
         table, setup = self._now.table, self._match.setup
         assert table is not None
-        owners = Owners(self._files, self._match.proc_cgroup)
+        owners = Owners(self._files, self._match.proc_cgroup, self._host.pod_logs)
+        ties = HostTies(self._files, table, owners, self._host.members)
         sees_host_pids = setup is not None and bool(setup.pid)
-        usages = (
+        usages = [
             Usage(
-                owners.of(pid, table.processes[pid].name),
+                owner,
                 amount,
                 growth[pid] if growth else 0.0,
                 pid if sees_host_pids and pid != 1 else 0,
                 table.age(pid),
+                ties=ties.of(pid, owner),
             )
             for pid, amount in amounts.items()
             if amount > 0
-        )
-        return self._member.rankings[resource].largest(usages, self._now.at, self._seconds)
+            for owner in (owners.of(pid, table.processes[pid].name),)
+        ]
+        others = (one for one in usages if one.owner != owners.distribution)
+        consumers = self._member.rankings[resource].largest(others, self._now.at, self._seconds)
+        if unit := total_of(owners.distribution, usages):
+            unit = replace(unit, amount=unit.amount + use.own)
+        return replace(use, consumers=consumers, distribution=unit)
 
     # --- cores ---------------------------------------------------------------------------------
 
@@ -210,8 +225,8 @@ class _Poll:
             for pid in amounts:
                 amounts[pid] *= scarcity.share_on_cores(self._files, pid, self._cores)
         own = cores.get(self._match.pid, 0.0)
-        consumers = self._consumers(CPU, amounts)
-        return ResourceUse(busy_cores, float(len(self._cores)), own, consumers, waiting)
+        use = ResourceUse(busy_cores, float(len(self._cores)), own, stalls=waiting)
+        return self._with_users(CPU, use, amounts)
 
     # --- the disk ------------------------------------------------------------------------------
 
@@ -242,8 +257,8 @@ class _Poll:
         used = self._disk_rate("written")
         # Processes may fill the page cache much faster than the disk empties it.
         scale = min(used / total, 1.0) if (total := sum(amounts.values())) else 1.0
-        consumers = self._consumers(DISK, {pid: scale * rate for pid, rate in amounts.items()})
-        return ResourceUse(used, own=self._own(written), consumers=consumers)
+        scaled = {pid: scale * rate for pid, rate in amounts.items()}
+        return self._with_users(DISK, ResourceUse(used, own=self._own(written)), scaled)
 
     def _may_use_disk(self, pid: int) -> bool:
         """Return False if the process has files open, and all are on other disks."""
@@ -266,14 +281,9 @@ class _Poll:
         growth = {p: min(self._growth(table, p), amounts[p]) for p in inside}
         own = scarcity.private_bytes(self._files, pid, resident.get(pid, 0))
         is_own_limit = bool(pool.cgroup) and sum(amounts.values()) < own / 2
-        return ResourceUse(
-            pool.used,
-            pool.capacity,
-            own,
-            self._consumers(MEMORY, amounts, growth),
-            self._rate(attrgetter("faults")),
-            pool.capacity if is_own_limit else 0.0,
-        )
+        faults, limit = self._rate(attrgetter("faults")), pool.capacity if is_own_limit else 0.0
+        use = ResourceUse(pool.used, pool.capacity, own, stalls=faults, limit=limit)
+        return self._with_users(MEMORY, use, amounts, growth)
 
     def _growth(self, table: ProcessTable, pid: int) -> float:
         resident, baseline = table.processes[pid].resident_bytes, self._member.baseline

@@ -18,6 +18,7 @@ class Process(NamedTuple):
 
     name: str
     parent: int
+    session: int
     started: float
     cpu_seconds: float
     resident_bytes: int
@@ -55,6 +56,7 @@ def read_table(files: Files, now: float, *, with_writes: bool) -> ProcessTable:
             processes[pid] = Process(
                 name,
                 parent=int(fields[1]),
+                session=int(fields[3]),
                 started=int(fields[19]) / ticks,
                 cpu_seconds=sum(map(int, fields[11:15])) / ticks,
                 resident_bytes=int(fields[21]) * page_bytes,

@@ -3,6 +3,7 @@
 import re
 from posixpath import basename
 
+from etcdscope.model.knowledge.control_plane import is_distribution_unit
 from etcdscope.model.knowledge.place import (
     BITNAMI,
     DOCKER,
@@ -18,8 +19,6 @@ from etcdscope.sources.procfs.files import Files
 # "/docker/ID" with cgroupfs, "docker-ID.scope" with systemd.
 _DOCKER = re.compile(rb"docker[-/]([0-9a-f]{64})")
 _SERVICE = re.compile(r"/([\w@.:-]+)\.service$")
-# These units run etcd among other things, and nothing else starts or stops it.
-_DISTRIBUTION_UNITS = ("k3s", "k0scontroller", "snap.microk8s.daemon-etcd")
 # What may run in a unit beside etcd without being a job of its own.
 _WRAPPERS = frozenset({b"sh", b"bash", b"dash", b"sudo", b"runuser", b"su", b"tee", b"logger"})
 _MAX_PROCESSES = 16
@@ -48,7 +47,7 @@ def _unit(files: Files, pid: int) -> str:
     service = _SERVICE.search(path)
     if service is None or "/user@" in path:
         return ""
-    if service[1].startswith(_DISTRIBUTION_UNITS):
+    if is_distribution_unit(service[1]):
         return service[1]
     pids = files.read(f"{files.sys}/fs/cgroup{hierarchy}{path}/cgroup.procs").split()
     if b"%d" % pid not in pids:  # etcdscope runs in a container, and sees only the name

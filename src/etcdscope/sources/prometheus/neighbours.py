@@ -15,7 +15,7 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import NEIGHBOURS_UNSEEN
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.usage import CADVISOR, NEIGHBOURS_PREFIX
+from etcdscope.model.usage import CADVISOR, NEIGHBOURS_PREFIX, POD, UsageOwner
 from etcdscope.prometheus.client import PrometheusClient, Series
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.sources.cadvisor import (
@@ -79,7 +79,15 @@ class ScrapedNeighbours:
             return _unseen(f"Prometheus has no series of cAdvisor for {target.host}")
         usage = self._nodes[target.instance]
         usage.update(_samples(found))
-        return node_observations(usage.uses(None, at))
+        return node_observations(usage.uses(_etcd_pod(target, found), at))
+
+
+def _etcd_pod(target: Target, found: Sequence[Series]) -> UsageOwner | None:
+    """Return the target's pod, unless that is only a proxy for etcd's metrics."""
+    pod, namespace = target.label("pod"), target.label("namespace")
+    container = {"container": "etcd", "namespace": namespace, "pod": pod}.items()
+    runs_etcd = any(container <= one.metric.items() for one in found)
+    return UsageOwner(POD, pod, namespace) if runs_etcd else None
 
 
 def _unseen(reason: str) -> Iterator[Observation]:

@@ -78,10 +78,7 @@ class DiskContention(Struct, frozen=True):
     kubernetes="writes are slow",
     impact="etcd's writes can wait behind those of another process.",
     runbook=(
-        Step(
-            "See what else writes to the disk, and limit it (systemd: IOWriteBandwidthMax=).",
-            "iotop -obn3   # on the host of {member}",
-        ),
+        Step("See what else writes to the disk.", "iotop -obn3   # on the host of {member}"),
         restart("Give etcd's WAL a disk of its own (--wal-dir)."),
     ),
 )
