@@ -51,7 +51,7 @@ def test_configuration_names_the_credentials_that_the_unit_hands_over() -> None:
     named = re.findall(r'"(/run/credentials/[^"]+)"', text)
 
     assert folder == "/etc/etcdscope/credentials"
-    assert len(named) == 4
+    assert len(named) == 7
     for path in named:
         assert path.startswith(f"/run/credentials/{UNIT.name}/{ident}_")
 
@@ -92,6 +92,31 @@ def test_systemd_finds_the_unit_little_exposed() -> None:
     done = _analyze("security", "--offline=true", f"--threshold={EXPOSED}", str(UNIT))
 
     assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.etcd
+def test_beside_a_member_no_system_call_reaches_into_another_process_or_past_the_mounts() -> None:
+    """These are what CAP_SYS_PTRACE and CAP_DAC_READ_SEARCH add, apart from reading files."""
+    dangerous = {"ptrace", "process_vm_readv", "process_vm_writev", "process_madvise", "kcmp"}
+    dangerous |= {"pidfd_getfd", "perf_event_open", "move_pages", "migrate_pages"}
+    dangerous |= {"open_by_handle_at"}
+    allowed: set[str] = set()
+    for line in (*settings(UNIT)["SystemCallFilter"], *settings(BESIDE)["SystemCallFilter"]):
+        calls = _system_calls(line.removeprefix("~").split())
+        allowed = allowed - calls if line.startswith("~") else allowed | calls
+
+    assert {"read", "connect", "adjtimex"} <= allowed
+    assert allowed & dangerous == set()
+    assert settings(BESIDE)["DevicePolicy"] == ["closed"]
+
+
+def _system_calls(names: list[str]) -> set[str]:
+    """Replace groups such as @ipc with their members."""
+    calls = {name for name in names if not name.startswith("@")}
+    if groups := set(names) - calls:
+        listed = _analyze("syscall-filter", *groups).stdout
+        calls |= _system_calls(re.findall(r"^ +([@\w-]+)$", listed, re.MULTILINE))
+    return calls
 
 
 def _analyze(*words: str) -> "subprocess.CompletedProcess[str]":
