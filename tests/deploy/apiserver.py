@@ -12,7 +12,7 @@ KINDS = {
     "v1": {
         "Namespace": ("namespaces", False),
         "ServiceAccount": ("serviceaccounts", True),
-        "ConfigMap": ("configmaps", True),
+        "Secret": ("secrets", True),
         "Service": ("services", True),
     },
     "apps/v1": {"StatefulSet": ("statefulsets", True)},

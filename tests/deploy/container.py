@@ -124,6 +124,9 @@ class Build:
     def _expose(self, _: str) -> None:
         """Says, and does nothing."""
 
+    def _volume(self, _: str) -> None:
+        """The caller of ``container`` decides what is mounted."""
+
     def _from(self, rest: str) -> None:
         self.stages.append(self._stage(self.into / f"stage-{len(self.stages)}"))
         self.names[rest.rpartition(" ")[2]] = self.image

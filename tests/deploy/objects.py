@@ -2,7 +2,10 @@
 
 import json
 import os
+import re
 import subprocess
+from base64 import b64decode
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -115,3 +118,65 @@ def pod(objects: Iterable[Object]) -> dict[str, Any]:
     """Return the specification of the agent's pod."""
     found: dict[str, Any] = only(objects, "StatefulSet")["spec"]["template"]["spec"]
     return found
+
+
+def named(objects: Iterable[Object], kind: str, name: str) -> Object:
+    (found,) = (one for one in objects if one["kind"] == kind and one["metadata"]["name"] == name)
+    return found
+
+
+def pods(objects: Iterable[Object]) -> list[dict[str, Any]]:
+    """Return the specifications of the agent's pod and of the CronJobs' pods."""
+    workloads = (one["spec"] for one in objects if one["kind"] in ("StatefulSet", "CronJob"))
+    return [one.get("jobTemplate", {"spec": one})["spec"]["template"]["spec"] for one in workloads]
+
+
+def secret_value(objects: Iterable[Object], name: str, key: str) -> str:
+    return b64decode(named(objects, "Secret", name)["data"][key]).decode()
+
+
+def configuration(objects: list[Object]) -> str:
+    """Return the file that the agent's pod mounts."""
+    (volume,) = (one for one in pod(objects)["volumes"] if one["name"] == "config")
+    return secret_value(objects, volume["secret"]["secretName"], "etcdscope.toml")
+
+
+def started(objects: list[Object], spec: dict[str, Any]) -> tuple[list[str], dict[str, str]]:
+    """Return the arguments and the variables of a pod's process, expanded as by a kubelet.
+
+    The variables that only carry values out of the chart's Secret are left out.
+    """
+    (container,) = spec["containers"]
+    environ: dict[str, str] = {}
+
+    def expanded(text):
+        def value(found):
+            return environ.get(found[1], found[0]) if found[1] else "$"
+
+        return re.sub(r"\$\$|\$\(([^)]+)\)", value, text)
+
+    for one in container.get("env", ()):
+        if source := one.get("valueFrom", {}).get("secretKeyRef"):
+            environ[one["name"]] = secret_value(objects, source["name"], source["key"])
+        elif source := one.get("valueFrom", {}).get("fieldRef"):
+            environ[one["name"]] = f"<{source['fieldPath']}>"
+        else:
+            environ[one["name"]] = expanded(one.get("value", ""))
+    own = {name: text for name, text in environ.items() if not name.startswith("ETCDSCOPE_VALUES_")}
+    return [*map(expanded, container["args"])], own
+
+
+def rules_by_account(objects: list[Object]) -> dict[str, list[tuple[str, dict[str, Any]]]]:
+    """Return the rules that each service account is granted, each with its namespace or ""."""
+    roles = {
+        (one["kind"], one["metadata"].get("namespace", ""), one["metadata"]["name"]): one["rules"]
+        for one in objects
+        if "rules" in one
+    }
+    granted = defaultdict(list)
+    for binding in (one for one in objects if "roleRef" in one):
+        role, namespace = binding["roleRef"], binding["metadata"].get("namespace", "")
+        for subject in binding["subjects"]:
+            rules = roles[role["kind"], namespace, role["name"]]
+            granted[subject["name"]] += [(namespace, rule) for rule in rules]
+    return dict(granted)

@@ -3,7 +3,7 @@
 import kubernetes_validate
 import pytest
 import yaml
-from tests.deploy.objects import Refused, chart, only, pod
+from tests.deploy.objects import Refused, chart, only, pod, rules_by_account, started
 from tests.kubeadm.manual import blocks
 
 from etcdscope.cli.commands import app
@@ -59,7 +59,7 @@ def test_jobs_get_the_configuration_and_certificates_of_the_agent(values, cluste
         for path in ("/etc/etcdscope", "/run/etcdscope/etcd"):
             assert mounted(spec)[path] == mounted(pod(objects))[path]
         assert spec["automountServiceAccountToken"] is uses_kubernetes
-        assert spec.get("serviceAccountName") == ("etcdscope" if uses_kubernetes else None)
+        assert spec.get("serviceAccountName") == ("etcdscope-jobs" if uses_kubernetes else None)
 
 
 def test_a_job_may_have_its_own_certificate_and_account():
@@ -71,8 +71,15 @@ def test_a_job_may_have_its_own_certificate_and_account():
     for spec in job_pods(objects):
         folder = cluster_flags(spec).cert.removesuffix("/tls.crt")
         assert mounted(spec)[folder]["secret"]["secretName"] == "root"
-    for binding in (one for one in objects if "subjects" in one):
-        assert [subject["name"] for subject in binding["subjects"]] == ["etcdscope", "s3"]
+    rules = rules_by_account(objects)
+    assert rules["s3"] == rules["etcdscope-jobs"] != rules["etcdscope"]
+
+
+def test_without_the_charts_roles_the_jobs_share_the_account_of_the_agent():
+    objects = chart(with_jobs(ONE) | {"rbac": {"create": False}}).objects
+
+    assert {spec["serviceAccountName"] for spec in job_pods(objects)} == {"etcdscope"}
+    assert rules_by_account(objects) == {}
 
 
 def test_the_proxy_of_the_manual_reaches_every_pod_and_the_policy():
@@ -81,9 +88,9 @@ def test_the_proxy_of_the_manual_reaches_every_pod_and_the_policy():
     objects = chart(with_jobs(ONE) | extra).objects
 
     for spec in (pod(objects), *job_pods(objects)):
-        assert [one for one in spec["containers"][0]["env"] if one["name"] != "TMPDIR"] == extra[
-            "env"
-        ]
+        environ = started(objects, spec)[1]
+        environ.pop("TMPDIR", None)
+        assert environ == {one["name"]: one["value"] for one in extra["env"]}
         assert mounted(spec)["/etc/proxy"] == extra["extraVolumes"][0]
     rules = only(objects, "NetworkPolicy")["spec"]["egress"]
     assert {"ports": [{"port": 3128, "protocol": "TCP"}]} in rules
@@ -125,11 +132,10 @@ def test_a_node_port_admits_the_readers_by_their_own_address():
         (with_jobs(TWO), "cluster: name one of prod, test"),
         (with_jobs(ONE, cluster="test"), "cluster: name one of prod"),
         (with_jobs(ONE, cluster="prod", endpoints=["a:2379"]), "set either"),
-        (ONE | {"env": [{"name": "ETCDCTL_PASSWORD", "value": "hunter2"}]}, "env"),
         (ONE | {"service": {"nodePort": 32390}}, "service.type=NodePort"),
         (ONE | {"service": {"type": "NodePort"}, "shards": 2}, "shards"),
     ],
 )
-def test_ambiguous_and_secret_values_are_refused(values, why):
+def test_ambiguous_values_are_refused(values, why):
     with pytest.raises(Refused, match=why):
         chart(values)

@@ -15,7 +15,7 @@ import pytest
 import yaml
 from tests.deadline import HANG_S
 from tests.deploy.container import Build
-from tests.deploy.objects import DEPLOY, KUSTOMIZE, ROOT, kustomized, only, pod
+from tests.deploy.objects import DEPLOY, KUSTOMIZE, ROOT, configuration, kustomized, pod
 from tests.etcd.servers import free_port
 from tests.lab.looks import eventually
 
@@ -96,6 +96,21 @@ async def test_agent_of_the_pod_watches_over_tls_and_writes_only_its_data(
     assert {file.stat().st_uid for file in kept.rglob("*") if file.is_file()} == {AGENT}
 
 
+async def test_plain_serve_keeps_its_history_in_the_volume(
+    built: Build, lab: Lab, tmp_path: Path
+) -> None:
+    data, certificates = (_folder(tmp_path / name, lab) for name in ("data", "etcd-client"))
+    mounts = [(data, "/var/lib/etcdscope", True), (certificates, "/etcd", False)]
+    words = ["serve", f"--listen=127.0.0.1:{(port := free_port())}"]
+    words += [f"--endpoints={lab.endpoints[0]}", "--cacert=/etcd/ca.crt"]
+    words += ["--cert=/etcd/tls.crt", "--key=/etcd/tls.key"]
+
+    async with _running(built.container(words, mounts)) as process:
+        await _well(f"http://127.0.0.1:{port}", process)
+
+    assert {"history.db", "write-token"} <= {file.name for file in data.iterdir()}
+
+
 async def test_root_of_the_container_cannot_be_written(built: Build) -> None:
     script = (
         "for d in / /opt/etcdscope /etc /var/lib/etcdscope; do touch $d/x && echo $d; done; true"
@@ -113,12 +128,12 @@ async def test_root_of_the_container_cannot_be_written(built: Build) -> None:
 
 
 def _folder(folder: Path, lab: Lab) -> Path:
-    """Fill a volume as the Secrets and the ConfigMap of its name would."""
+    """Fill a volume as the Secret of its name would."""
     folder.mkdir()
     given = lab.certificates
     assert given
     if folder.name == "config":
-        text = only(kustomized(KUSTOMIZE / "base"), "ConfigMap")["data"]["etcdscope.toml"]
+        text = configuration(kustomized(KUSTOMIZE / "base"))
         text = text.replace("in-cluster = true", f'endpoints = ["{lab.endpoints[0]}"]')
         (folder / "etcdscope.toml").write_text(text)
     elif folder.name == "token":
@@ -126,7 +141,7 @@ def _folder(folder: Path, lab: Lab) -> Path:
     elif folder.name == "etcd-client":
         for source, name in ((given.ca, "ca.crt"), (given.cert, "tls.crt"), (given.key, "tls.key")):
             shutil.copy(source, folder / name)
-    secret = folder.name in {"token", "etcd-client"}
+    secret = folder.name != "data"
     for one in (folder, *folder.iterdir()):  # as the kubelet does for fsGroup
         os.chown(one, AGENT if folder.name == "data" else 0, AGENT)
         one.chmod((0o750 if one.is_dir() else 0o440) if secret else one.stat().st_mode)

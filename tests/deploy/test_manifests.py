@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE, ROOT, objects_in
+from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE, ROOT, objects_in, rules_by_account
 
 from etcdscope import __version__
 from etcdscope.cli.configuration.file import read
@@ -18,31 +18,17 @@ from etcdscope.sinks.receivers import receivers
 CONFIGURATIONS = sorted(DEPLOY.rglob("etcdscope*.toml"))
 
 
-def test_every_role_is_bound_to_the_agent_and_to_nobody_else() -> None:
-    agent = {"kind": "ServiceAccount", "name": "etcdscope", "namespace": "etcdscope"}
+def test_every_role_is_bound_to_an_account_of_the_base() -> None:
     written = objects_in(KUSTOMIZE / "base")
-    places = {
-        kind: {
-            (one["roleRef"]["kind"] if "roleRef" in one else kind, one["metadata"].get("namespace"))
-            for one in written
-            if one["kind"] == kind
-        }
-        for kind in ("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding")
+    accounts = {one["metadata"]["name"] for one in written if one["kind"] == "ServiceAccount"}
+    subjects = [subject for one in written for subject in one.get("subjects", ())]
+    granted = rules_by_account(written)
+
+    assert granted.keys() == accounts
+    assert sum(map(len, granted.values())) == sum(len(one.get("rules", ())) for one in written)
+    assert {(one["kind"], one["namespace"]) for one in subjects} == {
+        ("ServiceAccount", "etcdscope")
     }
-
-    assert places["ClusterRole"] == places["ClusterRoleBinding"]
-    assert places["Role"] == places["RoleBinding"]
-    for one in written:
-        if one["kind"].endswith("Binding"):
-            assert one["subjects"] == [agent]
-
-
-def test_nothing_makes_a_secret() -> None:
-    """Who deploys makes them: what lies in a repository is not secret."""
-    for file in DEPLOY.rglob("*.yaml"):
-        text = file.read_text()
-        assert "kind: Secret" not in text, file
-        assert "secretGenerator" not in text, file
 
 
 @pytest.mark.parametrize("file", CONFIGURATIONS, ids=lambda file: str(file.relative_to(DEPLOY)))

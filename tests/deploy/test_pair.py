@@ -3,7 +3,16 @@
 import shutil
 
 import pytest
-from tests.deploy.objects import CHART, KUSTOMIZE, chart, kustomized, only, pod
+from tests.deploy.objects import (
+    CHART,
+    KUSTOMIZE,
+    chart,
+    kustomized,
+    only,
+    pod,
+    rules_by_account,
+    started,
+)
 from tests.deploy.test_chart_values import ONE, job_pods, with_jobs
 
 from etcdscope.model.text.addresses import host_of
@@ -87,7 +96,9 @@ def test_the_notes_warn_of_an_agent_that_can_fail_silently(values, warns):
 def test_the_users_variable_replaces_that_of_the_chart():
     env = [{"name": "TMPDIR", "value": "/var/lib/etcdscope"}]
 
-    assert pod(chart(ONE | {"env": env}).objects)["containers"][0]["env"] == env
+    objects = chart(ONE | {"env": env}).objects
+
+    assert started(objects, pod(objects))[1] == {"TMPDIR": "/var/lib/etcdscope"}
 
 
 def test_openshift_chooses_the_ids_and_its_etcd_pods_are_readable():
@@ -96,6 +107,6 @@ def test_openshift_chooses_the_ids_and_its_etcd_pods_are_readable():
     for spec in (pod(objects), *job_pods(objects)):
         assert spec["securityContext"]["runAsNonRoot"]
         assert not {"runAsUser", "runAsGroup", "fsGroup"} & spec["securityContext"].keys()
-    there = [one for one in objects if one["metadata"].get("namespace") == "openshift-etcd"]
-    assert only(there, "Role")["rules"][0]["resources"] == ["pods"]
-    assert only(there, "RoleBinding")["roleRef"]["name"] == only(there, "Role")["metadata"]["name"]
+    for account in ("etcdscope", "etcdscope-jobs"):
+        rules = [rule for at, rule in rules_by_account(objects)[account] if at == "openshift-etcd"]
+        assert [rule["resources"] for rule in rules] == [["pods"]]

@@ -1,12 +1,14 @@
 """prepare.sh and `helm upgrade` under a real API server and controllers, without kubelets."""
 
 import asyncio
+import json
 import os
 import subprocess
+from base64 import b64decode
 from datetime import UTC, datetime
 
 import pytest
-from tests.deploy.objects import CHART, DEPLOY
+from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE
 from tests.deploy.test_pair import ROLE
 from tests.deploy.test_released_values import RELEASED
 from tests.undelete.control_plane import control_plane
@@ -97,3 +99,107 @@ async def test_a_release_becomes_a_pair_and_loses_a_node(tmp_path):
         await prepare(plane)
         assert (await volume_of(plane, 1))[0] == "host-cp-3"
         assert await volume_of(plane, 0) == first
+
+
+MARKER = "s3cr3t"
+SECRET_VALUES = {
+    "image": {"repository": "x"},
+    "config": {
+        "clusters": {"prod": {"in-cluster": True, "kubelet-insecure-tls": True}},
+        "agent": {"slack": [f"https://hooks.slack.com/services/{MARKER}"]},
+    },
+    "env": [{"name": "HTTPS_PROXY", "value": f"http://user:{MARKER}@proxy:3128"}],
+    "extraArgs": [f"--heartbeat=https://ping.example/{MARKER}"],
+    "defrag": {"enabled": True},
+}
+KUBECTL = "kubectl -n etcdscope"
+VIEWER = f"{KUBECTL} create rolebinding viewer --clusterrole view --user viewer"
+VIEW = f"{KUBECTL} --as viewer get all,configmaps,controllerrevisions -o json"
+# The step of the changelog: earlier revisions have the old variables and flags.
+FORGET = f"{KUBECTL} delete controllerrevisions -l app.kubernetes.io/name=etcdscope"
+
+
+async def allowed(plane, account):
+    """Return which of three rights the API server grants to the token of a Secret or an account."""
+    if account.endswith("-kubelet"):
+        path = f"/api/v1/namespaces/etcdscope/secrets/{account}"
+        secret = await plane.until(path, lambda one: one and one.get("data"))
+        token = b64decode(secret["data"]["token"]).decode()
+    else:
+        token = await shell(plane, f"{KUBECTL} create token {account}")
+    rights = ("get nodes --subresource metrics", "list cronjobs -A", "list pods -n kube-system")
+    asks = (f"kubectl --token {token.strip()} auth can-i {right} || true" for right in rights)
+    return (await shell(plane, "\n".join(asks))).split()
+
+
+async def until_viewer_exists(plane):
+    await shell(plane, VIEWER)
+    view = "/apis/rbac.authorization.k8s.io/v1/clusterroles/view"
+    await plane.until(view, lambda role: role and role.get("rules"))
+    await plane.until("/api/v1/namespaces/etcdscope/pods/etcdscope-0")
+
+
+async def until_the_pod_has_a_secret(plane):
+    def is_replaced(pod):
+        return pod and not any("configMap" in volume for volume in pod["spec"]["volumes"])
+
+    await plane.until("/api/v1/namespaces/etcdscope/pods/etcdscope-0", is_replaced)
+
+
+@pytest.mark.parametrize(
+    ("install", "upgrade"),
+    [("", "--reuse-values"), ("", "-f values.json"), ("--server-side=false", "--reuse-values")],
+    ids=["reused values", "the same file", "patches as in Helm 3"],
+)
+async def test_an_upgrade_from_0_7_0_moves_the_secrets_and_splits_the_rights(
+    install, upgrade, tmp_path
+):
+    (tmp_path / "values.json").write_text(json.dumps(SECRET_VALUES))
+    old, helm = RELEASED[0].with_name("etcdscope-0.7.0.tgz"), "helm -n etcdscope"
+    claim = "/api/v1/namespaces/etcdscope/persistentvolumeclaims/data-etcdscope-0"
+    async with control_plane(tmp_path) as plane:
+        await shell(plane, f"kubectl apply -f {KUSTOMIZE}/base/namespace.yaml")
+        await shell(
+            plane, f"{KUBECTL} create secret generic etcdscope-token --from-literal token=a"
+        )
+        await shell(plane, f"{helm} install etcdscope {old} -f values.json {install}")
+        await until_viewer_exists(plane)
+        assert MARKER in await shell(plane, VIEW)
+        before = (await plane.get(claim))["metadata"]["uid"]
+
+        await shell(plane, f"{helm} upgrade etcdscope {CHART} {upgrade}")
+        await until_the_pod_has_a_secret(plane)
+        await shell(plane, FORGET)
+
+        assert MARKER not in await shell(plane, VIEW)
+        assert (await plane.get(claim))["metadata"]["uid"] == before
+        assert await allowed(plane, "etcdscope") == ["no", "yes", "yes"]
+        assert await allowed(plane, "etcdscope-jobs") == ["no", "no", "yes"]
+        assert await allowed(plane, "etcdscope-kubelet") == ["yes", "no", "no"]
+
+        state = f"{KUBECTL} get statefulset/etcdscope secret/etcdscope-kubelet -o"
+        state += " jsonpath='{..annotations.checksum/config} {..data.token}'"
+        unchanged = await shell(plane, state)
+        await shell(plane, f"{helm} upgrade etcdscope {CHART} {upgrade}")
+        assert await shell(plane, state) == unchanged
+        # Without the agent's token, nobody can compute the checksum of a guess.
+        guess = await shell(plane, f"{helm} template etcdscope {CHART} -f values.json")
+        assert unchanged.split()[0] not in guess
+
+
+async def test_kustomize_replaces_the_configmap_of_0_7_0(tmp_path):
+    overlay = "deploy/kustomize/overlays/kubeadm"
+    slack = f"""echo 'slack = "https://hooks.slack.com/{MARKER}"' >>{overlay}/etcdscope.toml"""
+    async with control_plane(tmp_path) as plane:
+        await shell(plane, f"tar -xf {RELEASED[0].with_name('kustomize-0.7.0.tar.gz')}\n{slack}")
+        await shell(plane, f"kubectl apply -k {overlay}")
+        await until_viewer_exists(plane)
+        assert MARKER in await shell(plane, VIEW)
+
+        await shell(plane, f"rm -r deploy; cp -r {DEPLOY} .\n{slack}\nkubectl apply -k {overlay}")
+        await shell(plane, f"{KUBECTL} delete configmaps -l app.kubernetes.io/part-of=etcdscope")
+        await until_the_pod_has_a_secret(plane)
+
+        assert MARKER not in await shell(plane, VIEW)
+        assert await allowed(plane, "etcdscope") == ["no", "yes", "yes"]
+        assert await allowed(plane, "etcdscope-kubelet") == ["yes", "no", "no"]

@@ -3,12 +3,23 @@
 tests/recorded/charts/ has the chart of each release.
 """
 
+import json
 import shutil
 import tarfile
 
 import pytest
 import yaml
-from tests.deploy.objects import CHART, ROOT, chart, is_partner_service, only, pod
+from tests.deploy.objects import (
+    CHART,
+    ROOT,
+    chart,
+    configuration,
+    is_partner_service,
+    only,
+    pod,
+    pods,
+    started,
+)
 from tests.deploy.test_rendered import CONFIG_SECRET, FULL, PAGE, PLAIN, SHARDS
 
 from etcdscope.sources.kubernetes import list_clients
@@ -84,6 +95,39 @@ def connect_the_pair(objects):
     policy["egress"].insert(-1, {"to": agents, "ports": ports})
 
 
+def comparable(objects):
+    """Return the configuration, all granted rules, and the other objects as a kubelet runs them.
+
+    Which account has a rule, and which object holds a value, has changed since 0.7.0.
+    """
+    config = None
+    for spec in pods(objects):
+        (container,) = spec["containers"]
+        container["args"], container["env"] = started(objects, spec)
+        for volume in (one for one in spec.get("volumes", ()) if one["name"] == "config"):
+            if volume.pop("configMap", None):
+                config = only(objects, "ConfigMap")["data"]["etcdscope.toml"]
+            elif volume["secret"]["secretName"] == "etcdscope-values":
+                config = configuration(objects)
+                del volume["secret"]
+    spec = pod(objects)
+    for listed in (spec["volumes"], spec["containers"][0]["volumeMounts"]):
+        listed[:] = [one for one in listed if one["name"] != "kubelet-token"]
+    del only(objects, "StatefulSet")["spec"]["template"]["metadata"]["annotations"]
+    rules = {
+        json.dumps([one["metadata"].get("namespace"), rule])
+        for one in objects
+        for rule in one.get("rules", ())
+    }
+    moved = ("ConfigMap", "Secret", "ServiceAccount", "Role", "RoleBinding")
+    return config, rules, [one for one in objects if not one["kind"].endswith(moved)]
+
+
+def remove_access_to_kubernetes(objects):
+    objects[:] = [one for one in objects if "rules" not in one]
+    pod(objects)["automountServiceAccountToken"] = False
+
+
 @pytest.mark.parametrize("values", VALUES.values(), ids=VALUES)
 @pytest.mark.parametrize("released", RELEASED, ids=lambda path: path.stem)
 def test_objects_are_unchanged(released, values, tmp_path):
@@ -106,10 +150,15 @@ def test_objects_are_unchanged(released, values, tmp_path):
     if version["version"] in ("0.3.0", "0.4.0", "0.5.0", "0.6.0"):
         add_access_to_culprits(expected)
         add_leases_of_controllers(expected)
+    if "configSecret" not in values:  # all their clusters have endpoints
+        remove_access_to_kubernetes(expected)
+    expected = comparable(expected)
 
     def upgraded():
         objects = chart(values, source=today).objects
-        return [one for one in objects if not (predates_pairs and is_partner_service(one))]
+        return comparable(
+            [one for one in objects if not (predates_pairs and is_partner_service(one))]
+        )
 
     assert upgraded() == expected
 

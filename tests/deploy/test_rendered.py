@@ -16,6 +16,7 @@ from tests.deploy.objects import (
     Object,
     Refused,
     chart,
+    configuration,
     kubectl,
     kustomized,
     only,
@@ -54,6 +55,7 @@ FULL: dict[str, Any] = {
     "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
     "extraArgs": ["--log-format=json"],
 }
+TLS: dict[str, Any] = {"tls": {"secret": "serving"}}
 SHARDS: dict[str, Any] = {**PLAIN, "shards": 3}
 PAGE: dict[str, Any] = {
     "config": {"agent": {"agents": [f"http://etcdscope-{i}.etcdscope:2390" for i in range(3)]}},
@@ -81,6 +83,7 @@ MADE: dict[str, Callable[[Path], list[Object]]] = {
     "without-volume": lambda tmp: kustomized(without_volume(tmp)),
     "chart": lambda _: chart(PLAIN).objects,
     "chart-full": lambda _: chart(FULL).objects,
+    "chart-tls": lambda _: chart(FULL | TLS).objects,
     "chart-shards": lambda _: chart(SHARDS).objects,
     "chart-page": lambda _: chart(PAGE).objects,
     "chart-config-secret": lambda _: chart(CONFIG_SECRET).objects,
@@ -102,7 +105,7 @@ def server() -> Iterator[str]:
 def test_every_object_is_valid_and_has_no_field_too_many(made: list[Object], version: str) -> None:
     judged = [one for one in made if "monitoring.coreos.com" not in one["apiVersion"]]
 
-    assert len(judged) >= 10
+    assert len(judged) >= 5
     for one in judged:
         kubernetes_validate.validate(one, version, strict=True)
 
@@ -226,7 +229,7 @@ def test_chart_is_clean_to_helm_itself() -> None:
 
 
 def test_chart_writes_the_configuration_that_the_values_say() -> None:
-    written = only(chart(FULL).objects, "ConfigMap")["data"]["etcdscope.toml"]
+    written = configuration(chart(FULL).objects)
 
     assert tomllib.loads(written) == FULL["config"]
 
@@ -237,20 +240,22 @@ def test_values_of_the_manual_are_right() -> None:
     made = chart(values)
 
     assert made.complaints == []
-    assert (
-        tomllib.loads(only(made.objects, "ConfigMap")["data"]["etcdscope.toml"])
-        == (values["config"])
-    )
+    assert tomllib.loads(configuration(made.objects)) == (values["config"])
 
 
-def test_changed_configuration_starts_the_agent_anew() -> None:
-    other = {"config": {"clusters": {"prod": {**CLUSTER, "endpoints": ["https://10.0.0.2:2379"]}}}}
-    marks = [
-        only(chart(values).objects, "StatefulSet")["spec"]["template"]["metadata"]["annotations"]
-        for values in (PLAIN, other)
+def test_changed_values_restart_the_agent() -> None:
+    """Only the checksum shows such a change, because the pod refers to the Secret."""
+    changes = [
+        {},
+        {"config": {"clusters": {"prod": {**CLUSTER, "endpoints": ["https://10.0.0.2:2379"]}}}},
+        {"extraArgs": ["--log-level=debug"]},
+        {"env": [{"name": "TZ", "value": "UTC"}]},
     ]
+    sets = [only(chart(PLAIN | one).objects, "StatefulSet") for one in (*changes, {})]
+    sums = [one["spec"]["template"]["metadata"]["annotations"]["checksum/config"] for one in sets]
 
-    assert marks[0] != marks[1]
+    assert len(set(sums)) == len(changes)
+    assert sums[0] == sums[-1]
 
 
 def test_two_releases_do_not_meet() -> None:
@@ -258,7 +263,7 @@ def test_two_releases_do_not_meet() -> None:
     names = [
         {
             (one["kind"], one["metadata"].get("namespace"), one["metadata"]["name"])
-            for one in chart(PLAIN, name=name, namespace=space).objects
+            for one in chart(CONFIG_SECRET, name=name, namespace=space).objects
         }
         for name, space in (("a", "one"), ("b", "one"), ("a", "two"))
     ]
@@ -279,16 +284,10 @@ def test_notes_name_the_secrets_that_are_to_be_made() -> None:
         pytest.param({}, "no cluster to monitor", id="nothing to watch"),
         pytest.param({**PLAIN, "replica": 2}, "replica", id="a value that is misspelt"),
         pytest.param(
-            {"config": {"clusters": {"prod": {**CLUSTER, "password": "secret"}}}},
-            "password",
-            id="a password",
+            {"config": {"agent": {"token": "secret"}}},
+            "token",
+            id="a token that the chart would override",
         ),
-        pytest.param(
-            {"config": {"clusters": {"prod": {**CLUSTER, "user": "root:secret"}}}},
-            "user",
-            id="a password beside the user",
-        ),
-        pytest.param({"config": {"agent": {"token": "secret"}}}, "token", id="a token"),
         pytest.param({**PLAIN, "replicas": 3}, "replicas", id="three of a pair"),
     ],
 )

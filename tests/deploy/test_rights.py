@@ -1,19 +1,34 @@
 """The rights in `deploy/` are those that the agent uses: none is missing, none is too many."""
 
+import json
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from dataclasses import fields
 from itertools import product
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import pytest
 from tests.deadline import until
-from tests.deploy.objects import KUSTOMIZE, ROOT, objects_in
+from tests.deploy.objects import (
+    CHART,
+    KUSTOMIZE,
+    ROOT,
+    Object,
+    chart,
+    kustomized,
+    named,
+    objects_in,
+    pod,
+    rules_by_account,
+)
+from tests.deploy.test_chart_values import ONE, with_jobs
 from tests.kubernetes.authorizer import request_of
-from tests.kubernetes.recorded import PODS, RECORDED_AT
+from tests.kubernetes.recorded import PODS, RECORDED_AT, healthy
 from tests.kubernetes.stacked import kubernetes
 
+from etcdscope.cli.configuration.tables import key_of
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
 from etcdscope.model.usage import LISTS_ENDPOINT
@@ -46,26 +61,15 @@ def needed(asked: list[str]) -> Rights:
     return found
 
 
-def given() -> Rights:
-    """Return what the roles of the base allow."""
-    return {
-        right: names
-        for role in roles()
-        for rule in role["rules"]
-        for right, names in _of(role, rule)
-    }
-
-
-def roles() -> Iterator[dict[str, Any]]:
-    """Yield the roles of the base."""
-    yield from (one for one in objects_in(KUSTOMIZE / "base") if one["kind"].endswith("Role"))
-
-
-def _of(role: dict[str, Any], rule: dict[str, Any]) -> Iterator[tuple[Right, set[str]]]:
-    namespace = role["metadata"].get("namespace", "")
-    kinds = [f"{r}.{g}" for g, r in product(rule.get("apiGroups", ()), rule.get("resources", ()))]
-    for what, verb in product([*kinds, *rule.get("nonResourceURLs", ())], rule["verbs"]):
-        yield Right(what, namespace, verb), set(rule.get("resourceNames", ()))
+def given(account: str = "etcdscope", objects: list[Object] | None = None) -> Rights:
+    """Return what the roles allow an account; by default those of the base."""
+    rights: Rights = {}
+    for namespace, rule in rules_by_account(objects or objects_in(KUSTOMIZE / "base"))[account]:
+        resources = product(rule.get("apiGroups", ()), rule.get("resources", ()))
+        kinds = [f"{resource}.{group}" for group, resource in resources]
+        for what, verb in product([*kinds, *rule.get("nonResourceURLs", ())], rule["verbs"]):
+            rights[Right(what, namespace, verb)] = set(rule.get("resourceNames", ()))
+    return rights
 
 
 async def requests(folder: Path, *, managed: bool) -> list[str]:
@@ -97,16 +101,61 @@ async def test_rights_are_those_that_are_used(
     own = await requests(tmp_path_factory.mktemp("own"), managed=False)
     managed = await requests(tmp_path_factory.mktemp("managed"), managed=True)
     used, allowed = needed(own + managed), given()
-    # A kubelet authorizes /metrics/… as this subresource of its node (pkg/kubelet/server/auth.go).
-    used[Right(f"nodes/{kubelet.PATH.split('/')[1]}.", "", "get")] = set()
 
     assert used.keys() == allowed.keys()
     for right, names in allowed.items():
         assert not names or used[right] == names, right
 
 
+def test_the_token_for_kubelets_only_reads_their_metrics() -> None:
+    written = objects_in(KUSTOMIZE / "base")
+    mounts = pod(written)["containers"][0]["volumeMounts"]
+    (name,) = (one["name"] for one in mounts if one["mountPath"] == str(kubelet.KUBELET_ACCOUNT))
+    (volume,) = (one for one in pod(written)["volumes"] if one["name"] == name)
+    secret = named(written, "Secret", volume["secret"]["secretName"])
+    account = secret["metadata"]["annotations"]["kubernetes.io/service-account.name"]
+
+    # A kubelet authorizes /metrics/… as this subresource of its node (pkg/kubelet/server/auth.go).
+    assert [*given(account)] == [Right(f"nodes/{kubelet.PATH.split('/')[1]}.", "", "get")]
+
+
+@pytest.mark.etcd
+async def test_the_cronjobs_may_only_discover_etcd(tmp_path: Path) -> None:
+    async with kubernetes(tmp_path, None) as (api, kubeconfig):
+        api.lists = healthy(RECORDED_AT)
+        settings = KubernetesSettings(kubeconfig=kubeconfig)
+        async with Kubernetes(settings, lambda: RECORDED_AT) as opened:
+            assert (await opened.find(5.0)).endpoints
+            await until(lambda: sum(one.startswith("watch:") for one in api.asked) >= 2)
+
+    assert needed(api.asked) == given("etcdscope-jobs", chart(with_jobs(ONE)).objects)
+
+
+@pytest.mark.etcd
+def test_an_agent_without_kubernetes_gets_no_rights_and_no_token() -> None:
+    direct = chart(with_jobs({"config": {"clusters": {"prod": {"endpoints": ["a:2379"]}}}}))
+
+    for objects in (direct.objects, kustomized(KUSTOMIZE / "overlays" / "fleet")):
+        assert rules_by_account(objects) == {}
+        assert not pod(objects)["automountServiceAccountToken"]
+        assert "kubelet" not in json.dumps(
+            [one for one in objects if one["kind"] != "NetworkPolicy"]
+        )
+
+
+@pytest.mark.etcd
+def test_the_chart_knows_every_setting_that_uses_the_pods_account() -> None:
+    names = (one.name for one in fields(Cluster) if Cluster(**{one.name: "x"}).uses_kubernetes)
+    keys = {*map(key_of, names)} - {"kubeconfig", "context"}  # these bring their own credentials
+    (listed,) = re.findall(r"pick \. (.*?)\)", (CHART / "templates/_access.tpl").read_text())
+    by_flag = {"config": {"clusters": {"prod": {}}}, "extraArgs": ["--in-cluster"]}
+
+    assert {*listed.replace('"', "").split()} == keys
+    assert given("etcdscope", chart(by_flag).objects) == given()
+
+
 def test_rights_change_nothing_and_show_no_secret() -> None:
-    for right in given():
+    for right in given() | given("etcdscope-kubelet"):
         assert right.verb in {"get", "list", "watch"}
         assert "*" not in right.what
         assert right.what not in {"secrets.", "configmaps.", "nodes/proxy."}
@@ -125,7 +174,7 @@ def test_manual_lists_the_same_rights() -> None:
         for verb in verbs.split(",")
     }
 
-    assert reported == given().keys()
+    assert reported == given().keys() | given("etcdscope-kubelet").keys()
 
 
 def _in(scope: str) -> str:

@@ -114,15 +114,6 @@ async def check_from_a_workstation(admin):
     return json.loads(output)
 
 
-async def let_the_cluster_sign_the_kubelets_certificate(admin):
-    """Do what the blind spot says."""
-    await admin.run(
-        "echo 'serverTLSBootstrap: true' >>/var/lib/kubelet/config.yaml; systemctl restart kubelet"
-    )
-    serving = "--field-selector spec.signerName=kubernetes.io/kubelet-serving"
-    await admin.until(f"kubectl certificate approve $(kubectl get csr {serving} -o name)")
-
-
 async def a_pod_that_starves_etcd_is_named(admin):
     address = await admin.run(
         "kubectl -n etcdscope get pod etcdscope-0 -o jsonpath={.status.podIP}"
@@ -133,16 +124,13 @@ async def a_pod_that_starves_etcd_is_named(admin):
 
     async with steady_writes(admin):
         await start_log_shipper(admin, volume)
-        await _name_and_remove_the_pod(admin, ask_agent)
+        await _name_and_remove_the_pod(admin)
 
 
-async def _name_and_remove_the_pod(admin, ask_agent):
-    unnamed = await admin.until(f"{ask_agent} | grep serverTLSBootstrap | grep wal-fsync-slow")
-    assert "log-shipper" not in unnamed
+async def _name_and_remove_the_pod(admin):
+    assert "serverTLSBootstrap" not in await admin.run("cat /var/lib/kubelet/config.yaml")
     checked = await check_from_a_workstation(admin)
     assert BLAMED.search(checked["incidents"][0]["title"]), checked
-
-    await let_the_cluster_sign_the_kubelets_certificate(admin)
 
     named = await admin.notified(lambda event: BLAMED.search(event.get("title", "")))
     assert "(Deployment log-shipper) writes" in named["summary"], named

@@ -98,6 +98,39 @@ async def the_history_survives_the_pod(admin):
     await _assert_outage_in_history(admin)
 
 
+async def only_who_can_enter_the_pod_can_silence(admin):
+    silence, print_token = blocks("Silences")[0].splitlines()
+    silences = f"{_node_port(admin)}/api/v1/silences"
+
+    await admin.run(silence)
+
+    assert "new disk" in await admin.run(admin.curl(silences))
+    assert "403" in await admin.run(f"! {admin.curl(silences)} --json {{}}")
+    await admin.run(f'curl -fsS -H "Authorization: Bearer $({print_token})" {silences}')
+
+
+async def the_agent_serves_tls_with_values_from_its_secret(admin):
+    """It ends with the values of the installation."""
+    await admin.run(
+        "cd $(mktemp -d); openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes"
+        " -subj /CN=etcdscope -addext subjectAltName=DNS:localhost -keyout tls.key -out tls.crt\n"
+        f"cp tls.crt ca.crt; {KUBECTL} create secret generic etcdscope-tls --from-file=."
+    )
+    more = "--set 'extraArgs={--external-url=https://$(SITE)/s3cr3t}'"
+    more += " --set 'env[0].name=SITE,env[0].value=etcd.example'"
+    rolled_out = f"{KUBECTL} rollout status statefulset/etcdscope --timeout=30s"
+    in_pod = f"{KUBECTL} exec etcdscope-0 --"
+
+    await admin.run(f"{blocks('TLS')[0].strip()} {more}")
+    await admin.until(rolled_out)
+
+    await admin.run(blocks("Silences")[0].splitlines()[0])
+    assert "https://etcd.example/s3cr3t" in await admin.run(f"{in_pod} cat /proc/1/cmdline")
+    assert "s3cr3t" not in await admin.run(f"{KUBECTL} get all,configmaps -o yaml")
+    await admin.run("helm -n etcdscope rollback etcdscope")
+    await admin.until(rolled_out)
+
+
 async def the_cronjob_saves_a_backup_that_restores(admin):
     schedule, run_once = blocks("Schedule backups")
     await admin.run("kubectl create configmap saved-by-the-cronjob")
@@ -178,6 +211,8 @@ STEPS = (
     the_defragmentation_job_finds_the_cluster,
     the_script_repairs_a_pending_pod_and_replaces_only_the_certificate,
     an_audit_with_only_a_kubeconfig_finds_the_plain_secrets,
+    only_who_can_enter_the_pod_can_silence,
+    the_agent_serves_tls_with_values_from_its_secret,
     a_pod_that_starves_etcd_is_named,
 )
 # These can be run by their names, since they need only the installation.

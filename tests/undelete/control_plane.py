@@ -159,6 +159,7 @@ async def control_plane(folder, providers=PROVIDERS, *, storage=None, controller
             "kube-controller-manager",
             f"--kubeconfig={plane.kubeconfig}",
             f"--root-ca-file={files.ca}",
+            f"--service-account-private-key-file={files.key}",
             f"--flex-volume-plugin-dir={folder / 'plugins'}",
             "--secure-port=0",
             "--leader-elect=false",

@@ -1,5 +1,5 @@
-# Settings of the etcdscope agent. The chart rejects passwords and tokens in this file: store them in Secrets
-# and refer to those by name. See docs/deploy.md.
+# Settings of the etcdscope agent. The chart stores `config` and the values in `env` and `extraArgs` in a Secret,
+# so they may contain passwords and webhook URLs. See docs/deploy.md.
 
 image:
   repository: "" # required, unless the chart comes from the container registry (docs/deploy.md)
@@ -27,23 +27,30 @@ shards: 1
 #     alertmanager: ["http://alertmanager-operated.monitoring:9093"]
 config: {}
 
-# Name of an existing Secret with the key etcdscope.toml. Use it instead of `config` if the configuration
-# contains secrets, such as webhook URLs.
+# Name of an existing Secret with the key etcdscope.toml. Use it instead of `config` to keep the
+# configuration out of your values.
 configSecret: ""
 
 # Existing Secret with the bearer token that protects the web UI and /metrics.
 token:
   secret: etcdscope-token
   key: token
-  writeKey: "" # key of an optional second token in that Secret, which also allows creating silences
+  # Key of a second token in that Secret, which also allows changes such as silences. Without it, each agent
+  # generates its own.
+  writeKey: ""
+
+# Existing Secret with tls.crt, tls.key and ca.crt. With it, the agent serves HTTPS. docs/deploy.md lists the names
+# that the certificate needs.
+tls:
+  secret: ""
 
 # Existing Secrets with etcd client certificates. A single Secret is mounted at /run/etcdscope/etcd. Several
 # are mounted at /run/etcdscope/etcd/SECRET_NAME. Set to [] if etcd requires no client certificate.
 etcdClientSecrets: [etcdscope-etcd-client]
 
 # Grants the read access that `in-cluster` needs: nodes, leases, static pods, namespaces, CronJobs, APIServices,
-# the kubelets' metrics and the API servers' requests in progress. Not needed if every
-# cluster is configured with endpoints instead.
+# the kubelets' metrics and the API servers' requests in progress. Nothing is granted if no
+# cluster in `config` uses Kubernetes.
 rbac:
   create: true
 
@@ -69,8 +76,8 @@ resources:
   requests: {cpu: 200m, memory: 192Mi}
   limits: {memory: 256Mi}
 
-# With NodePort or LoadBalancer, the web UI is reachable without the API server and without SSH. It is plain HTTP,
-# and only the node that runs the pod answers. Set networkPolicy.readerCidrs too.
+# With NodePort or LoadBalancer, the web UI is reachable without the API server and without SSH. Only the node that
+# runs the pod answers. Set tls.secret and networkPolicy.readerCidrs too.
 service:
   type: ClusterIP
   nodePort: 0 # 0 lets Kubernetes choose
@@ -130,5 +137,5 @@ backup:
   keep: 28
   clientSecret: etcdscope-etcd-client # as in defrag
   envSecret: "" # with AWS_* variables, ETCDCTL_USER and ETCDCTL_PASSWORD
-  serviceAccount: "" # a service account with an IAM role, instead of access keys; it gets the agent's roles if it needs them
+  serviceAccount: "" # a service account with an IAM role, instead of access keys; it gets the roles to discover etcd if it needs them
   extraArgs: []

@@ -8,13 +8,17 @@ resources:
   - namespace.yaml
   - serviceaccount.yaml
   - rbac.yaml
+  - kubelet.yaml
   - statefulset.yaml
   - service.yaml
   - networkpolicy.yaml
-configMapGenerator:
+# A Secret, because the URL of a chat is one.
+secretGenerator:
   - name: etcdscope
     namespace: etcdscope
     files: [etcdscope.toml]
+    # A hash in the pod's specification would let the role `view` test guesses of a password. The agent reloads the file.
+    options: {disableNameSuffixHash: true}
 images:
   - name: etcdscope
     newTag: 0.7.0

@@ -1,4 +1,4 @@
-# All permissions of the agent. They are read-only. No Secrets, no ConfigMaps, no wildcards.
+# The permissions of the agent's own account. They are read-only. No Secrets, no ConfigMaps, no wildcards.
 # Access to pods, leases and endpoints is limited to those that show the state of the control plane. CronJobs
 # show when etcd was last backed up.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -16,10 +16,6 @@ rules:
   - apiGroups: [batch]
     resources: [cronjobs]
     verbs: [list, watch]
-  # The use of each pod on a member's node, from its kubelet. Unlike nodes/proxy, this runs no commands.
-  - apiGroups: [""]
-    resources: [nodes/metrics]
-    verbs: [get]
   # The last one shows whose lists an API server is working on.
   - nonResourceURLs: [/metrics, /readyz, /debug/api_priority_and_fairness/dump_requests]
     verbs: [get]

@@ -72,13 +72,16 @@ spec:
             - {name: config, mountPath: /etc/etcdscope, readOnly: true}
             - {name: token, mountPath: /run/etcdscope/token, readOnly: true}
             - {name: etcd-client, mountPath: /run/etcdscope/etcd, readOnly: true}
+            - {name: kubelet-token, mountPath: /run/etcdscope/kubelet, readOnly: true}
       volumes:
         - name: config
-          configMap: {name: etcdscope}
+          secret: {secretName: etcdscope, defaultMode: 0440}
         - name: token
           secret: {secretName: etcdscope-token, defaultMode: 0440}
         - name: etcd-client
           secret: {secretName: etcdscope-etcd-client, defaultMode: 0440}
+        - name: kubelet-token
+          secret: {secretName: etcdscope-kubelet, defaultMode: 0440, optional: true}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -16,6 +16,7 @@ A job with `endpoints` connects to those. Any other job reads the agent's config
 {{- $certificate := $job.clientSecret -}}
 {{- $folder := "/run/etcdscope/etcd" -}}
 {{- $kubernetes := false -}}
+{{- $user := include "etcdscope.userValues" . | fromJson -}}
 
 {{- if $inherits -}}
   {{- $kubernetes = include "etcdscope.jobUsesKubernetes" . -}}
@@ -51,7 +52,7 @@ metadata:
 spec:
   restartPolicy: Never
   automountServiceAccountToken: {{ not (not $kubernetes) }}
-  {{- with $job.serviceAccount | default (and $kubernetes (include "etcdscope.name" $)) }}
+  {{- with $job.serviceAccount | default (and $kubernetes (include "etcdscope.jobAccount" $)) }}
   serviceAccountName: {{ . | quote }}
   {{- end }}
   enableServiceLinks: false
@@ -86,8 +87,8 @@ spec:
       image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
       imagePullPolicy: {{ $.Values.image.pullPolicy }}
       args:
-        {{- toYaml (concat $args ($job.extraArgs | default list)) | nindent 8 }}
-      {{- with $.Values.env }}
+        {{- toYaml (concat $args $user.args) | nindent 8 }}
+      {{- with $user.env }}
       env:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -109,23 +110,4 @@ spec:
   volumes:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-{{- end -}}
-
-{{/* Not empty if the cluster of a job without `endpoints` may need Kubernetes. Takes root and name. */}}
-{{- define "etcdscope.jobUsesKubernetes" -}}
-{{- $values := .root.Values -}}
-{{- $chosen := (get $values .name).cluster -}}
-{{- if $values.configSecret -}}
-  unknown
-{{- else -}}
-  {{- $clusters := $values.config.clusters | default dict -}}
-  {{- $names := keys $clusters | sortAlpha -}}
-  {{- if not $names -}}
-    {{- fail (printf "%s.endpoints: name at least one member, because config.clusters has no cluster" .name) -}}
-  {{- else if not (ternary (has $chosen $names) (eq (len $names) 1) (not (empty $chosen))) -}}
-    {{- fail (printf "%s.cluster: name one of %s, or set %s.endpoints" .name (join ", " $names) .name) -}}
-  {{- end -}}
-  {{- $cluster := get $clusters ($chosen | default (first $names)) -}}
-  {{- if or (get $cluster "in-cluster") $cluster.kubernetes $cluster.namespace }}yes{{ end -}}
-{{- end -}}
 {{- end -}}

@@ -30,14 +30,3 @@ labels:
 {{- define "etcdscope.shared" -}}
 {{- printf "%s-%s" .Release.Namespace (include "etcdscope.name" .) | trunc 63 | trimSuffix "-" -}}
 {{- end -}}
-
-{{- define "etcdscope.subject" -}}
-subjects:
-  - {kind: ServiceAccount, name: {{ include "etcdscope.name" . }}, namespace: {{ .Release.Namespace }}}
-  {{- /* A backup job with its own account discovers etcd as the agent does. */}}
-  {{- with .Values.backup }}
-  {{- if and .enabled .serviceAccount (not .endpoints) (include "etcdscope.jobUsesKubernetes" (dict "root" $ "name" "backup")) }}
-  - {kind: ServiceAccount, name: {{ .serviceAccount | quote }}, namespace: {{ $.Release.Namespace }}}
-  {{- end }}
-  {{- end }}
-{{- end -}}

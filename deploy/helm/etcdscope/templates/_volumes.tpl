@@ -4,7 +4,10 @@
   {{- if .Values.configSecret }}
   secret: {secretName: {{ .Values.configSecret }}, defaultMode: 0440}
   {{- else }}
-  configMap: {name: {{ include "etcdscope.name" . }}}
+  secret:
+    secretName: {{ include "etcdscope.secretName" . }}
+    defaultMode: 0440
+    items: [{key: etcdscope.toml, path: etcdscope.toml}]
   {{- end }}
 {{- end -}}
 

@@ -16,6 +16,13 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
+      {{- with (.Values.tls).secret }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "etcdscope.name" $ }}.{{ $.Release.Namespace }}.svc
+        ca:
+          secret: {name: {{ . | quote }}, key: ca.crt}
+      {{- end }}
       # Keep the `cluster` label that the agent sets.
       honorLabels: true
       authorization:

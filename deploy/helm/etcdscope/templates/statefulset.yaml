@@ -15,11 +15,11 @@ spec:
       labels:
         {{- include "etcdscope.selector" . | nindent 8 }}
       annotations:
-        # A restart also applies the keys that a reload cannot, such as workers.
-        checksum/config: {{ toToml .Values.config | sha256sum }}
+        # A restart also applies what a reload cannot: variables, flags, and keys such as workers.
+        checksum/config: {{ include "etcdscope.checksum" . }}
     spec:
       serviceAccountName: {{ include "etcdscope.name" . }}
-      automountServiceAccountToken: true
+      automountServiceAccountToken: {{ not (empty (include "etcdscope.agentUsesKubernetes" .)) }}
       # The variables of Services give an agent its partner's address.
       enableServiceLinks: {{ not (empty (include "etcdscope.isPair" .)) }}
       {{- if eq (toString .Values.dnsPolicy) "Default" }}
@@ -86,13 +86,17 @@ spec:
             {{- if .Values.token.writeKey }}
             - --write-token-file=/run/etcdscope/token/write-token
             {{- end }}
+            {{- if (.Values.tls).secret }}
+            - --listen-cert=/run/etcdscope/tls/tls.crt
+            - --listen-key=/run/etcdscope/tls/tls.key
+            {{- end }}
             {{- if gt (int .Values.shards) 1 }}
             - --shard=auto/{{ .Values.shards }}
             {{- end }}
             {{- if (.Values.config.agent).agents }}
             - --agents-token-file=/run/etcdscope/token/{{ if .Values.token.writeKey }}write-{{ end }}token
             {{- end }}
-            {{- range .Values.extraArgs }}
+            {{- range (include "etcdscope.userValues" (dict "root" . "name" "agent") | fromJson).args }}
             - {{ . | quote }}
             {{- end }}
           env:
@@ -108,15 +112,15 @@ spec:
           # /healthz fails if the agent has evaluated no cluster for 30 s. An etcd outage does not fail the
           # probe, because restarting the agent would not help.
           startupProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 1
             failureThreshold: 60
           readinessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 2
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -126,6 +130,12 @@ spec:
             - {name: token, mountPath: /run/etcdscope/token, readOnly: true}
             {{- if .Values.etcdClientSecrets }}
             - {name: etcd-client, mountPath: /run/etcdscope/etcd, readOnly: true}
+            {{- end }}
+            {{- if include "etcdscope.agentHasRoles" . }}
+            - {name: kubelet-token, mountPath: /run/etcdscope/kubelet, readOnly: true}
+            {{- end }}
+            {{- if (.Values.tls).secret }}
+            - {name: listen-tls, mountPath: /run/etcdscope/tls, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
@@ -143,6 +153,14 @@ spec:
               {{- end }}
         {{- if .Values.etcdClientSecrets }}
         {{- include "etcdscope.clientVolume" . | nindent 8 }}
+        {{- end }}
+        {{- if include "etcdscope.agentHasRoles" . }}
+        - name: kubelet-token
+          secret: {secretName: {{ include "etcdscope.name" . }}-kubelet, defaultMode: 0440, optional: true}
+        {{- end }}
+        {{- with (.Values.tls).secret }}
+        - name: listen-tls
+          secret: {secretName: {{ . | quote }}, defaultMode: 0440}
         {{- end }}
         {{- if not .Values.persistence.enabled }}
         - name: data

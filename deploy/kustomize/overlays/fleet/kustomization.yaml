@@ -6,7 +6,8 @@ resources:
 components:
   - ../../components/pair
   - ../../components/servicemonitor
-configMapGenerator:
+  - ../../components/without-kubernetes # remove this for a cluster with in-cluster = true
+secretGenerator:
   - name: etcdscope
     namespace: etcdscope
     behavior: replace

@@ -5,7 +5,7 @@ resources:
   - ../../base
 components:
   - ../../components/control-plane
-configMapGenerator:
+secretGenerator:
   - name: etcdscope
     namespace: etcdscope
     behavior: replace
