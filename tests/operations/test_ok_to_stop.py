@@ -49,7 +49,7 @@ def test_the_rest_must_be_a_connected_quorum_and_the_member_must_return(cluster,
     assert reason in may_stop(cluster, cluster.leader).summary
 
 
-def test_a_link_that_cannot_be_seen_is_named_and_decides_only_if_strict():
+def test_a_link_without_metrics_is_named_and_decides_only_if_strict():
     cluster = linked(UNSEEN)
     lenient, strict = (may_stop(cluster, cluster.leader, strict=one) for one in (False, True))
 
@@ -59,6 +59,57 @@ def test_a_link_that_cannot_be_seen_is_named_and_decides_only_if_strict():
     assert approved(cluster, strict=True) == "m2 m3"
 
 
+def with_metrics(links, *names, voters=3):
+    return replace(
+        cluster_of(voters, **{name: {"counts_traffic": True} for name in names}), links=links
+    )
+
+
+@pytest.mark.parametrize(
+    ("cluster", "members"),
+    [
+        pytest.param(with_metrics(UNSEEN, "m2", "m3"), "m2 m3", id="undecided"),
+        pytest.param(with_metrics(UNSEEN, "m1", "m2"), "m1 m2 m3", id="one end has no metrics"),
+        pytest.param(with_metrics(UNSEEN, "m2", "m3", voters=5), "m1 m2 m3 m4 m5", id="not needed"),
+    ],
+)
+def test_the_quorum_may_not_rely_on_a_link_that_is_measured_but_undecided(cluster, members):
+    assert approved(cluster) == members
+    assert may_stop(cluster, cluster.leader).status.exit_code == (0 if "m1" in members else 3)
+
+
+@pytest.mark.parametrize(
+    ("measured", "code"),
+    [([UNSEEN, UNSEEN, FollowerLinks()], 0), ([UNSEEN, CUT], 2), ([UNSEEN] * 3, 3)],
+)
+def test_an_undecided_link_is_measured_again_without_wait(measured, code):
+    states = [with_metrics(links, "m2", "m3") for links in measured]
+
+    async def observe():
+        return cluster_of()
+
+    async def examine(_):
+        return states.pop(0)
+
+    async def ask():
+        return await wait_until_ok(
+            "m1", observe, examine, VirtualClock(), seconds=0, strict=False, waiting=print
+        )
+
+    assert (simulate(ask()).status.exit_code, states) == (code, [])
+
+
+def test_metrics_that_were_read_before_are_waited_for_if_they_are_slow():
+    async def measure(cluster):
+        clock = VirtualClock()
+        began = clock.now()
+        await measure_links(cluster, lambda _: clock.sleep(60), clock)
+        return clock.now() - began
+
+    assert simulate(measure(with_metrics(FollowerLinks(), "m2", "m3"))) >= MAX_SECONDS
+    assert simulate(measure(cluster_of())) < MAX_SECONDS / 2
+
+
 def test_a_yes_lists_what_was_not_checked():
     blind = cluster_of(m2={"peer_url": "https://m2:2380"})
     seen = {"db_deleted": False, "wal_deleted": False, "certificate_fault": ""}
@@ -66,9 +117,10 @@ def test_a_yes_lists_what_was_not_checked():
 
     assert may_stop(sighted, sighted.members[1]).plan.warnings == ()
     assert may_stop(blind, blind.members[1]).plan.warnings == (
-        "Could not compare the members' data.",
-        "Could not check the files of m2: that needs root on its host.",
-        "Could not check the peer certificate of m2.",
+        (
+            "Could not check whether the members' data is equal, the files of m2 (that needs root on"
+            " its host) and the peer certificate of m2."
+        ),
     )
 
 

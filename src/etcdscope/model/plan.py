@@ -56,6 +56,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     problem: str = ""  # why it is not up or not caught up, or why that is unknown
     defragmenting: bool | None = None
     sending_snapshot: bool | None = None
+    counts_traffic: bool = False  # its metrics could be read, and show the traffic with its peers
     hash_differs: bool = False  # its hash differs from that of a majority of the voters
     db_deleted: bool | None = None  # it runs, but its database file is gone
     wal_deleted: bool | None = None  # it runs, but its WAL is gone
@@ -247,11 +248,16 @@ class MoveLeader(Struct, frozen=True):
 
 
 class SaveSnapshot(Struct, frozen=True):
-    """Save a member's database to a file. Without a path: a new file, named after the time."""
+    """Save a member's database to a file. Without a path: a new file, named after the time.
+
+    ``of_cluster``: any member with the cluster's data will do. ``name``: what the snapshot is for.
+    """
 
     member: MemberFacts = MemberFacts()
     path: str = ""
     why: str = ""
+    of_cluster: bool = False
+    name: str = ""
 
     requires: ClassVar = (Precondition.MEMBER_HEALTHY,)
     ensures: ClassVar = "the file holds a complete snapshot"

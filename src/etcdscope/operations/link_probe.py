@@ -21,6 +21,7 @@ from etcdscope.model.links import Link, both_ways, link_of, links_among
 from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.protocols import Clock
+from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.operations.member_probe import METRICS_SECONDS, MetricsReader, parse_metrics
 
@@ -28,7 +29,8 @@ MAX_SECONDS: Final = 20.0
 # A raised --raft-read-timeout makes keepalives rarer.
 MAX_SECONDS_WITH_RARE_KEEPALIVES: Final = 45.0
 SCRAPE_SECONDS: Final = 0.4
-# The metrics of a member count as unreadable after so many failed scrapes in a row.
+# The metrics of a member count as unreadable after so many failed scrapes in a row. If they have
+# been read before, a slow answer is no failure.
 MAX_FAILURES: Final = 2
 _COUNTER: Final = re.compile(
     rb'\netcd_network_peer_(sent|received)_bytes_total\{\w+="([0-9a-f]{1,16})"\}'
@@ -49,7 +51,11 @@ async def measure_links(
     failures = dict.fromkeys(scrapes, 0)
 
     async def scrape(member: MemberFacts) -> None:
-        counters = await _scrape(member, read_metrics, clock)
+        try:
+            counters = await _scrape(member, read_metrics, clock)
+        except TimeoutError:
+            failures[member.id] += not (member.counts_traffic or scrapes[member.id])
+            return
         failures[member.id] = 0 if counters else failures[member.id] + 1
         scrapes[member.id] += [counters] if counters else []
 
@@ -93,7 +99,9 @@ def with_links(
     """Add the links to a later state. Those of a member that has caught up since are unseen."""
     measured = links_among(member.id for member in measured_in.members if member.healthy)
     new = links_among(member.id for member in _followers(cluster)) - measured
-    return replace(cluster, links=replace(links, unseen=links.unseen | new))
+    counting = {m.id for m in (*measured_in.members, *cluster.members) if m.counts_traffic}
+    members = tuple(replace(m, counts_traffic=m.id in counting) for m in cluster.members)
+    return replace(cluster, members=members, links=replace(links, unseen=links.unseen | new))
 
 
 def _followers(cluster: ClusterState) -> list[MemberFacts]:
@@ -101,11 +109,14 @@ def _followers(cluster: ClusterState) -> list[MemberFacts]:
 
 
 async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock) -> Traffic | None:
+    """Errors: TimeoutError."""
     began = clock.now()
     try:
         async with asyncio.timeout(METRICS_SECONDS):
             page = await read_metrics(member.endpoint)
-    except (EtcdError, TimeoutError):
+    except EtcdError as error:
+        if error.failure is Failure.TIMEOUT:
+            raise TimeoutError from error
         return None
     half = (clock.now() - began) / 2
     found = {(kind, peer.decode()): float(value) for kind, peer, value in _COUNTER.findall(page)}

@@ -29,6 +29,7 @@ class MaintenanceMetrics(Struct, frozen=True):
     sending_snapshot: bool | None = None
     problem: str = ""
     member_id: str = ""
+    counts_traffic: bool = False
 
 
 class MemberProbe(Struct, frozen=True):
@@ -109,4 +110,5 @@ def parse_metrics(page: bytes) -> MaintenanceMetrics:
         compacted_revision=total(b"etcd_debugging_mvcc_compact_revision"),
         defragmenting=None if inflight is None else inflight > 0,
         sending_snapshot=None if started is None else started > ended,
+        counts_traffic=b"\netcd_network_peer_sent_bytes_total{" in page,
     )

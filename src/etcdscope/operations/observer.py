@@ -165,6 +165,7 @@ def _facts(member: Member, one: MemberProbe | None, newest: Status | None) -> Me
         db_in_use_bytes=one.status.db_in_use_bytes,
         quota_bytes=one.metrics.quota_bytes or max(one.status.db_quota or 0, 0) or None,
         sending_snapshot=one.metrics.sending_snapshot,
+        counts_traffic=one.metrics.counts_traffic,
     )
 
 

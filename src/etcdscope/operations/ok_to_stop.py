@@ -6,6 +6,7 @@ from typing import Final
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.cluster import quorum
 from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.model.links import Link, links_among
 from etcdscope.model.plan import ClusterState, MemberFacts, Plan, Precondition
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
@@ -17,7 +18,10 @@ from etcdscope.runbooks.preconditions import Readiness, all_of, evaluate
 POLL_SECONDS: Final = 1.0
 # An examination has the members hash their data, so it is not repeated as often as a poll.
 EXAMINATION_PAUSE_SECONDS: Final = 10.0
+# A busy machine, or a member that has just returned, can leave a link undecided for a while.
+MAX_EXAMINATIONS: Final = 3
 _REQUIRED: Final = (Precondition.NO_CORRUPT_ALARM, Precondition.QUORUM_WITHOUT_MEMBER)
+_UNREADABLE: Final = "whether {} reach each other (that needs their metrics)"
 _USE_ROOT: Final = "Use --user with a user who has the root role."
 
 
@@ -43,8 +47,8 @@ async def wait_until_ok(
             cluster = await observe()
             result = may_stop(cluster, find_member(cluster, name))
             if result.status is OperationStatus.OK:
-                cluster, pause = await examine(cluster), EXAMINATION_PAUSE_SECONDS
-                result = may_stop(cluster, find_member(cluster, name), strict=strict)
+                pause = EXAMINATION_PAUSE_SECONDS
+                result = await _examined(name, cluster, examine, strict=strict, waiting=waiting)
         except EtcdError as error:
             result = OperationResult(OperationStatus.UNKNOWN, error.detail)
             if "permission denied" in error.code:  # some releases require root even for a status
@@ -55,18 +59,42 @@ async def wait_until_ok(
         await clock.sleep(min(pause, max(deadline - clock.now(), POLL_SECONDS)))
 
 
+async def _examined(
+    name: str,
+    cluster: ClusterState,
+    examine: Callable[[ClusterState], Awaitable[ClusterState]],
+    *,
+    strict: bool,
+    waiting: Callable[[str], None],
+) -> OperationResult:
+    """Examine the cluster again while the answer depends on a link that is undecided."""
+    for left in reversed(range(MAX_EXAMINATIONS)):
+        cluster = await examine(cluster)
+        member = find_member(cluster, name)
+        result = may_stop(cluster, member, strict=strict)
+        ends = _ends_relied_on(cluster, member, _undecided(cluster))
+        if not (left and ends and result.status is OperationStatus.UNKNOWN):
+            break
+        waiting(f"Measuring the links between {ends} again.")
+    return result
+
+
 def may_stop(
     cluster: ClusterState, member: MemberFacts, *, strict: bool = False
 ) -> OperationResult:
-    """``strict``: do not rely on a link that could not be seen."""
+    """``strict``: do not rely even on a link whose members' metrics cannot be read."""
     lasting = (Readiness(False, reason) for reason in _lasting_harm(cluster, member))
     found = all_of((*lasting, *(evaluate(needed, cluster, member) for needed in _REQUIRED)))
     if not found.holds:
         status = OperationStatus.UNKNOWN if found.holds is None else OperationStatus.REFUSED
         return OperationResult(status, f"Do not stop {member.label}. {found.reason}", cluster)
-    unseen = _unseen_links(cluster, member)
+    unseen = _ends_relied_on(cluster, member, cluster.links.unseen)
+    if ends := _ends_relied_on(cluster, member, _undecided(cluster)):
+        doubt = f"The measurements have not shown whether {ends} reach each other."
+        summary = f"Do not stop {member.label}. {doubt} Try again, or use --wait."
+        return OperationResult(OperationStatus.UNKNOWN, summary, cluster)
     if strict and unseen:
-        summary = f"Do not stop {member.label}. {unseen}"
+        summary = f"Do not stop {member.label}. Could not check {_UNREADABLE.format(unseen)}."
         return OperationResult(OperationStatus.UNKNOWN, summary, cluster)
     remaining = cluster.voting.without(member.id)
     others = sorted(m.label for m in cluster.voters if m.id in remaining.working and m.sound)
@@ -76,7 +104,9 @@ def may_stop(
     )
     if member.id == cluster.leader_id:
         summary += " It is the leader: stop it gracefully, or run etcdscope move-leader first."
-    warnings = tuple(filter(None, (write_outage(cluster), unseen, *_unchecked(cluster, member))))
+    unchecked = join_with_and([*_unchecked(cluster, member, unseen)])
+    blind = unchecked and f"Could not check {unchecked}."
+    warnings = tuple(filter(None, (write_outage(cluster), *_risks(cluster, member), blind)))
     summary = " ".join((summary, *warnings))
     return OperationResult(OperationStatus.OK, summary, cluster, Plan(warnings=warnings))
 
@@ -107,28 +137,37 @@ def _lasting_harm(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
             )
 
 
-def _unseen_links(cluster: ClusterState, member: MemberFacts) -> str:
-    """Return a sentence if the remaining quorum relies on links that could not be measured."""
+def _undecided(cluster: ClusterState) -> frozenset[Link]:
+    """Return the links that can be measured, and whose state is not known."""
+    return cluster.links.unseen & links_among(m.id for m in cluster.members if m.counts_traffic)
+
+
+def _ends_relied_on(cluster: ClusterState, member: MemberFacts, links: frozenset[Link]) -> str:
+    """Name the members of these links, if no quorum remains without the links and the member."""
     remaining = cluster.voting.without(member.id)
-    if replace(remaining, cut=remaining.cut | cluster.links.unseen).has_majority:
+    if replace(remaining, cut=remaining.cut | links).has_majority:
         return ""
-    ends = {end for link in cluster.links.unseen for end in link} & remaining.working
-    names = join_with_and(sorted(m.label for m in cluster.voters if m.id in ends))
-    why = "their metrics could not be read, or not quickly enough"
-    return f"Could not check whether {names} reach each other: {why}."
+    ends = {end for link in links if remaining.working.issuperset(link) for end in link}
+    return join_with_and(sorted(m.label for m in cluster.voters if m.id in ends))
 
 
-def _unchecked(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
+def _risks(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
     if cluster.unresolved_names:
         yield (
             f"etcdscope cannot resolve {join_with_and(cluster.unresolved_names)}. If the members"
             f" cannot either, {member.label} may not come back: try getent hosts on their hosts."
         )
-    if cluster.data_agrees is None:
-        yield "Could not compare the members' data."
     if not member.up:
         yield f"Could not check whether {member.label} will come back: it does not answer now."
+
+
+def _unchecked(cluster: ClusterState, member: MemberFacts, unseen_ends: str) -> Iterator[str]:
+    """Yield what this access does not show, as parts of one sentence."""
+    if unseen_ends:
+        yield _UNREADABLE.format(unseen_ends)
+    if cluster.data_agrees is None:
+        yield "whether the members' data is equal"
     if member.up and None in (member.db_deleted, member.wal_deleted):
-        yield f"Could not check the files of {member.label}: that needs root on its host."
+        yield f"the files of {member.label} (that needs root on its host)"
     if member.up and member.certificate_fault is None and member.peer_url.startswith("https:"):
-        yield f"Could not check the peer certificate of {member.label}."
+        yield f"the peer certificate of {member.label}"
