@@ -8,6 +8,7 @@ import argparse
 import asyncio
 import sys
 import time
+from tempfile import TemporaryDirectory
 
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
@@ -36,7 +37,9 @@ async def bench_fix(version: str, octets: int) -> None:
     async with Lab.start(LabSpec(version=version, tls=True, quota_bytes=octets)) as lab:
         await fill(lab, b"/data/", keys=octets // 5 // VALUE_BYTES)
         before = await contents(lab)
-        seconds = await timed(sys.executable, "-m", "etcdscope", "fix", "--yes", *flags_of(lab))
+        with TemporaryDirectory() as snapshots:
+            fix = ("fix", "--yes", "--snapshot-dir", snapshots, *flags_of(lab))
+            seconds = await timed(sys.executable, "-m", "etcdscope", *fix)
         print(f"etcd {lab.version}, quota {octets // MB} MB, a fifth of it live: {seconds:.1f} s")
         print(f"all {len(before)} keys and values unchanged: {await contents(lab) == before}")
 

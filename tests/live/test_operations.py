@@ -92,13 +92,14 @@ async def refusal(lab, *words):
     return result
 
 
-async def fix_nospace(lab, flags=None):
+async def fix_nospace(lab, *words, first="save-snapshot", flags=None):
     await fill(lab, b"/data/", keys=20)
     before = await contents(lab)
 
-    result = await command(lab, "fix", "--yes", flags=flags)
+    result = await command(lab, "fix", "--yes", *words, flags=flags)
 
-    assert (completed(result)[0], completed(result)[-1]) == ("compact", "disarm")
+    assert (completed(result)[0], completed(result)[-1]) == (first, "disarm")
+    assert "compact" in completed(result)
     for endpoint in lab.endpoints:
         assert await contents(lab, endpoint=endpoint) == before
     await lab.call("kv/put", key=encoded(b"/after"))
@@ -171,6 +172,23 @@ async def test_with_a_member_down_nothing_else_may_stop(lab):
         assert await waiting.process.wait() == 0
 
 
+@VARIANT
+async def test_links_that_this_access_cannot_show_close_the_gate_only_if_strict(unused_tcp_port):
+    async with Lab.start(spec()) as lab:
+        words = (
+            "ok-to-stop",
+            await lab.leader(),
+            f"--metrics-url=http://{{host}}:{unused_tcp_port}",
+        )
+
+        plain, _ = await asyncio.gather(
+            command(lab, *words), command(lab, *words, "--strict", code=3)
+        )
+
+    (line,) = plain["warnings"]
+    assert "reach each other (that needs their metrics)" in line
+
+
 async def test_leadership_moves_from_any_endpoint_but_not_to_a_frozen_member(lab):
     frozen, other = await followers(lab)
     await lab.fault("freeze", frozen.name)
@@ -197,7 +215,7 @@ async def test_a_user_without_the_root_role_changes_nothing(lab):
 
 
 @VARIANT
-async def test_fix_continues_after_a_kill_behind_each_action(lab):
+async def test_fix_continues_after_a_kill_behind_each_action(lab, tmp_path):
     """Each run makes progress. A new revision after the compaction can make a run repeat that."""
     lease = (await lab.call("lease/grant", TTL=3600))["ID"]
     await lab.call("kv/put", key=encoded(b"leased"), lease=lease)
@@ -210,11 +228,15 @@ async def test_fix_continues_after_a_kill_behind_each_action(lab):
     async def progress():
         leader = await lab.leader()
         compacted = await metric(lab, leader, "etcd_debugging_mvcc_compact_revision")
-        return compacted, begun_defragmentations(), leader, await alarms(lab)
+        return compacted, begun_defragmentations(), leader, await alarms(lab), snapshots()
 
+    def snapshots():
+        return sorted(tmp_path.glob("snapshots/*"))
+
+    words = ("fix", "--yes", "--snapshot-dir", tmp_path / "snapshots", *flags_of(lab))
     states = [await progress()]
     while await alarms(lab):
-        async with running("fix", "--yes", *flags_of(lab)) as fix:
+        async with running(*words) as fix:
             await fix.until(lambda: fix.lines or any(c.endswith("s)") for c in fix.complaints))
             await fix.end(signal.SIGKILL)
         printed.append(str(fix))
@@ -222,12 +244,13 @@ async def test_fix_continues_after_a_kill_behind_each_action(lab):
         states.append(await progress())
         assert states[-1] not in states[:-1], "\n\n".join(printed)
         assert begun_defragmentations() <= 3, "\n\n".join(printed)
-        if len(printed) == 1:  # NOSPACE does not stop a lease from deleting its keys
+        if len(printed) == 2:  # NOSPACE does not stop a lease from deleting its keys
             await lab.call("lease/revoke", ID=lease)
 
     # It is repeated only if etcd has not yet counted the pages that the first one freed.
-    assert states[-1][0] - states[1][0] in (0, 1)
-    assert len(printed) >= 3
+    assert states[-1][0] - states[2][0] in (0, 1)
+    assert len(printed) >= 4
+    assert len(snapshots()) == 1
     await lab.call("kv/put", key=encoded(b"/after"))
 
 
@@ -347,7 +370,9 @@ async def test_a_kubeconfig_is_enough_or_the_missing_right_is_named(tmp_path):
         only_in_pods(api, lab)
         renewing, flags = asyncio.create_task(kubelets(api)), ["--kubeconfig", config]
         try:
-            await fix_nospace(lab, flags)
+            await fill(lab, b"/data/", keys=20)
+            unsaved = await command(lab, "fix", "--yes", flags=flags, code=2)
+            await fix_nospace(lab, "--allow-no-snapshot", first="compact", flags=flags)
             result = await command(lab, "defrag", "--yes", *EVERY_MEMBER, flags=flags)
             await command(lab, "ok-to-stop", "cp-1", flags=flags)
             api.denied = {"pods/exec"}
@@ -356,5 +381,7 @@ async def test_a_kubeconfig_is_enough_or_the_missing_right_is_named(tmp_path):
             renewing.cancel()
             await asyncio.gather(renewing, return_exceptions=True)
 
+    assert "through its pods" in str(unsaved["warnings"])
+    assert ("--allow-no-snapshot" in unsaved["summary"], completed(unsaved)) == (True, [])
     assert completed(result).count("defragment") == 3
     assert "resources: [pods/exec]" in denied["summary"]

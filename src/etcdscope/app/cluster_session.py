@@ -10,6 +10,7 @@ from etcdscope.app.connection import connection_of
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.admin import PROPOSAL_SECONDS, Admin, GrpcAdmin
 from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity, WrongMemberError
 from etcdscope.model.margin import FollowerLinks
@@ -69,6 +70,11 @@ class ClusterSession:
     def caller(self, member: MemberFacts, seconds: float) -> Caller:
         """Return a new direct connection to a member, for calls of up to ``seconds``."""
         return self._stack.push_async_exit(self._clients.caller(member.endpoint, seconds))
+
+    @property
+    def direct_clients(self) -> Clients | None:
+        """Return the members' clients, or None if etcd is reached only through its pods."""
+        return None if self._route.through else self._clients
 
     async def count_keys(self, endpoint: str, clock: Clock) -> KeyspaceCount:
         """Read the size of every key from one member. Errors: EtcdError."""

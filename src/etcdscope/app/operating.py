@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Protocol
 
 from etcdscope.app.checking import check
 from etcdscope.app.cluster_session import ClusterSession, open_session
+from etcdscope.app.history_keeping import HistoryKeeper, SnapshotDialog
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.commands.operation import OperationRequest, OperationResult, OperationStatus
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, Step
 from etcdscope.model.knowledge.rbac import with_rule
 from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import (
@@ -22,6 +23,7 @@ from etcdscope.model.plan import (
     Disarm,
     Plan,
     Precondition,
+    SaveSnapshot,
     SpacePolicy,
 )
 from etcdscope.model.protocols import Clock
@@ -38,7 +40,6 @@ from etcdscope.operations.background import (
 )
 from etcdscope.operations.executor import (
     ExecutionError,
-    ExecutionListener,
     PlanExecutor,
     Planner,
     StillFullError,
@@ -49,6 +50,7 @@ from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
 from etcdscope.runbooks.caveats import ending, unchecked, write_outage
 from etcdscope.runbooks.fix import ABOUT_SPACE, QUOTA_EXHAUSTED, plan_fix, plan_member_fix
+from etcdscope.runbooks.history_copy import by_hand
 from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.preconditions import Readiness, evaluate, fills_quota
 from etcdscope.runbooks.render import render
@@ -65,12 +67,10 @@ NEEDS_ROOT = "etcd denies the permission. Use --user with a user who has the roo
 HASHING_SECONDS = 1.0
 
 
-class OperatorDialog(ExecutionListener, Protocol):
+class OperatorDialog(SnapshotDialog, Protocol):
     def observed(self, cluster: ClusterState) -> None: ...
 
     def show(self, planned: OperationResult) -> None: ...
-
-    async def approves(self) -> bool: ...
 
 
 async def operate(
@@ -166,16 +166,20 @@ class _Run:
         planned = self._planned(*await executor.prepare(), background)
         if planned.status is not OperationStatus.PLANNED:
             return planned
+        keeper = HistoryKeeper(self.settings, self.request, self.dialog, self.session, self.clock)
+        planned = await keeper.planned(planned)
+        manual = by_hand(planned.plan, planned.cluster, background.platform, planned.snapshot)
+        planned = replace(planned, runbook=self._runbook(manual, planned.cluster, background))
         self.dialog.show(planned)
         if self.request.dry_run:
             return planned
         # Any user may compact, and would then be stuck with a plan that is half done.
         if (leader := planned.cluster.leader) and await self.session.lacks_root(leader.endpoint):
             return replace(planned, status=OperationStatus.REFUSED, summary=NEEDS_ROOT)
-        if not await self.dialog.approves():
-            summary = "The plan was not confirmed."
-            return replace(planned, status=OperationStatus.REFUSED, summary=summary)
-        return await self._execute(executor, planned, background)
+        approved = await keeper.approved_and_saved(planned)
+        if approved.status is not OperationStatus.PLANNED:
+            return approved
+        return await self._execute(executor, approved, background)
 
     @property
     def _fixes_cluster(self) -> bool:
@@ -267,7 +271,6 @@ class _Run:
             status, summary = OperationStatus.UNKNOWN, background.doubt
         else:
             status, summary = OperationStatus.NOTHING_TO_DO, ""
-        connection = self.session.connection
         too_many_keys = filled_by_live_data(cluster) and not sufficient_quota(cluster)
         return OperationResult(
             status,
@@ -276,10 +279,15 @@ class _Run:
             replace(
                 plan, warnings=(*plan.warnings, *background.warnings, *unchecked(plan, cluster))
             ),
-            () if plan.refusal else render(plan, cluster, background.platform, connection),
+            () if plan.refusal else self._runbook(plan, cluster, background),
             keyspace=background.keyspace if too_many_keys else None,
             unresolved=unresolved,
         )
+
+    def _runbook(
+        self, plan: Plan, cluster: ClusterState, background: Background
+    ) -> tuple[Step, ...]:
+        return render(plan, cluster, background.platform, self.session.connection)
 
     def _quota_hint(self, cluster: ClusterState) -> str:
         if not self._fixes_cluster or all(m.quota_bytes for m in cluster.members if m.up):
@@ -290,7 +298,7 @@ class _Run:
     async def _execute(
         self, executor: PlanExecutor, planned: OperationResult, background: Background
     ) -> OperationResult:
-        began = self.clock.now()
+        began = self.clock.now() - sum(one.seconds for one in planned.completed)
         try:
             await executor.execute(planned.cluster, planned.plan)
         except (ExecutionError, EtcdError) as error:
@@ -301,11 +309,12 @@ class _Run:
         else:
             took = elapsed(self.clock.now() - began)
             cluster = background.added_to(self.latest)
-            skipped = tuple(skipped_actions(planned.plan.actions, executor.sent, cluster))
+            approved = [one for one in planned.plan.actions if not isinstance(one, SaveSnapshot)]
+            skipped = (*planned.skipped, *skipped_actions(approved, executor.sent, cluster))
             left, doubt = await self._left(planned)
             ended = replace(planned, status=OperationStatus.DONE, skipped=skipped, unresolved=left)
             ended = replace(ended, summary=ending(ended, cluster, took, doubt))
-        return replace(ended, completed=tuple(executor.completed))
+        return replace(ended, completed=(*planned.completed, *executor.completed))
 
     async def _left(self, planned: OperationResult) -> tuple[tuple[Incident, ...], str]:
         """Return the incidents that remain after the plan, and the reason if that is unknown."""

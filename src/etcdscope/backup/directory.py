@@ -44,7 +44,7 @@ class BackupDirectory:
     @contextmanager
     def staged(self, name: str, size: int) -> Iterator[Path]:
         self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._remove_abandoned()
+        self.remove_abandoned()
         require_space(self._path, size)
         path = self._path / f".{name}.part"
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
@@ -56,7 +56,7 @@ class BackupDirectory:
             path.unlink(missing_ok=True)
             os.close(descriptor)
 
-    def _remove_abandoned(self) -> None:
+    def remove_abandoned(self) -> None:
         """Delete the partial files of killed runs. A run in progress holds a lock on its file."""
         for path in self._path.glob(".*.part"):
             if cluster_of(path.stem[1:]) and path.is_file():

@@ -90,6 +90,25 @@ async def save_snapshot(
     )
 
 
+async def save_one(
+    source: SnapshotSource,
+    clients: Clients,
+    location: BackupLocation,
+    name: str,
+    progress: Progress,
+) -> tuple[int, int]:
+    """Save a verified snapshot outside any rotation, and return its size and revision.
+
+    Errors: BackupError, EtcdError, OSError.
+    """
+    with location.staged(name, source.status.db_bytes) as received:
+        with progress("receiving") as advance:
+            size = await _download(source, clients, received, advance)
+        contents, _ = await in_thread(lambda: _verified(received, source, progress))
+        location.publish(received, name, progress)
+    return size, contents.revision
+
+
 def _with_notes(failure: str, notes: Sequence[str], rotation: Rotation | None) -> BackupError:
     return BackupError(" ".join((failure, *notes, *(file_notes(rotation) if rotation else ()))))
 

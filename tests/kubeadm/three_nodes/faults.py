@@ -61,7 +61,7 @@ async def nospace(person: OnCall) -> None:
     await person.expect_message("critical: Kubernetes cannot save changes.*refuses writes")
     await person.expect_check("quota-exhausted", says="etcdscope fix")
 
-    person.log(await person.plugin("fix --yes 2>&1"))
+    person.log(await person.plugin("fix --yes --allow-no-snapshot 2>&1"))
     await person.at().run("kubectl create configmap written-after-the-fix")
     await person.expect_message("Resolved: .*had reached its size limit")
     # The alarm is sent at once, which may be before the agent has found the writer.

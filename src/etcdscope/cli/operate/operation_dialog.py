@@ -2,11 +2,13 @@
 
 import sys
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 
 from etcdscope.cli.terminal.confirmation import confirmed
 from etcdscope.cli.terminal.output import Colour, write_spans
+from etcdscope.cli.terminal.progress_bar import bar
 from etcdscope.model.commands.operation import CompletedAction, OperationResult
-from etcdscope.model.plan import Action, ClusterState
+from etcdscope.model.plan import Action, ClusterState, SaveSnapshot
 from etcdscope.model.text.formatting import duration
 from etcdscope.runbooks.caveats import write_outage
 from etcdscope.runtime.threads import in_thread
@@ -26,6 +28,7 @@ class TerminalDialog:
         self.running: Action | None = None
         self._cluster: ClusterState | None = None
         self._changed = False
+        self._saved = ""
 
     def observed(self, cluster: ClusterState) -> None:
         if self._cluster is None and (outage := write_outage(cluster)):
@@ -37,7 +40,8 @@ class TerminalDialog:
         sentences = (
             "Interrupted.",
             "" if self._changed else "Nothing was changed.",
-            "etcd finishes the running action by itself." if self.running else "",
+            "etcd finishes the running action by itself." if self.running and self._changed else "",
+            self._saved and f"The snapshot, which contains Secrets, stays in {self._saved}.",
             write_outage(self._cluster or ClusterState(), still=True),
             "Run the command again to continue.",
         )
@@ -49,9 +53,23 @@ class TerminalDialog:
     async def approves(self) -> bool:
         return await in_thread(lambda: confirmed("Run this plan?", yes=self._yes))
 
+    async def approves_loss(self) -> bool:
+        """Only a person can accept that there is no snapshot: ``yes`` does not."""
+        question = "Compact without a snapshot, and lose the old revisions for good?"
+        if self._yes or not sys.stdin.isatty():
+            return False
+        return await in_thread(lambda: confirmed(question, yes=False))
+
+    def phase(self, name: str) -> AbstractContextManager[Callable[[int, int], None]]:
+        return bar(name, "bytes")
+
+    def failed(self, reason: str) -> None:
+        self.running = None
+        self.write(lambda width: paragraph(reason, width, "bold", "  "))
+
     def started(self, action: Action) -> None:
         self.running, self._reason = action, ""
-        self._changed = True
+        self._changed |= not isinstance(action, SaveSnapshot)
         self.write(lambda width: paragraph(f"{title(action)} ...", width))
 
     def waiting(self, reason: str) -> None:
@@ -61,6 +79,8 @@ class TerminalDialog:
 
     def completed(self, action: CompletedAction) -> None:
         self.running = None
+        if isinstance(action.action, SaveSnapshot):
+            self._saved = action.action.path
         text = f"{action.result} ({duration(action.seconds)})"
         self.write(lambda width: paragraph(text, width, indent="  "))
 

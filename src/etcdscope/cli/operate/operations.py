@@ -1,6 +1,7 @@
 """The commands defrag, move-leader, fix and ok-to-stop."""
 
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Group, Parameter
@@ -12,6 +13,7 @@ from etcdscope.cli.terminal.confirmation import DryRun, Yes
 from etcdscope.cli.terminal.output import notice, write_json
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.sizes import parse_size
 from etcdscope.inputs.urls import base_url
 from etcdscope.model.commands.operation import OperationRequest
@@ -129,6 +131,20 @@ def fix(
     keep_revisions: Annotated[
         int, Parameter(help="Revisions of history to keep when NOSPACE needs a compaction.")
     ] = 0,
+    snapshot_dir: Annotated[
+        Path | None,
+        Parameter(
+            help="Directory for the snapshot that precedes a compaction. Default:"
+            " ~/.local/state/etcdscope/snapshots."
+        ),
+    ] = None,
+    allow_no_snapshot: Annotated[
+        bool,
+        Parameter(
+            help="If no snapshot can be saved, compact anyway. Without it, --yes refuses that.",
+            negative="",
+        ),
+    ] = False,
     quota_backend_bytes: Annotated[
         str | None, Parameter(help="The members' quota, if their metrics cannot be read.")
     ] = None,
@@ -151,8 +167,8 @@ def fix(
     """Diagnose the cluster, and fix what etcd's API can fix.
 
     It fixes NOSPACE, a stale alarm, fragmentation, and a leader with a slow disk. It shows the
-    plan and asks for confirmation. It prints the steps that need a shell on a host, but never runs
-    them.
+    plan and asks for confirmation. Before a compaction it saves a snapshot. It prints the steps
+    that need a shell on a host, but never runs them.
 
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """
@@ -170,6 +186,8 @@ def fix(
         quota_bytes=parse_size(quota_backend_bytes or "0", "--quota-backend-bytes") or None,
         observe=_seconds(observe, "--observe"),
         pause=_seconds(pause, "--pause"),
+        snapshot_directory=str(expand_path(snapshot_dir).absolute()) if snapshot_dir else "",
+        allow_no_snapshot=allow_no_snapshot,
     )
     return _operate(request, flags, cluster, output)
 
@@ -184,8 +202,8 @@ def ok_to_stop(
     strict: Annotated[
         bool,
         Parameter(
-            help="Exit with 3 if the quorum would rely on links between followers that could not"
-            " be checked.",
+            help="Exit with 3 also if the quorum would rely on links between followers whose"
+            " metrics cannot be read.",
             negative="",
         ),
     ] = False,

@@ -14,6 +14,7 @@ class OperationRequest(Struct, frozen=True):
     """The arguments of an operation. Times are in seconds.
 
     ``quota_bytes`` applies to members that do not report their quota.
+    ``snapshot_directory``: for the snapshot before a compaction; "" for the default one.
     """
 
     command: Literal["defrag", "move-leader", "fix"]
@@ -24,6 +25,8 @@ class OperationRequest(Struct, frozen=True):
     timeout: float = 600.0
     pause: float = 0.0
     dry_run: bool = False
+    snapshot_directory: str = ""
+    allow_no_snapshot: bool = False
 
 
 class OperationStatus(StrEnum):
@@ -55,6 +58,19 @@ class SkippedAction(Struct, frozen=True):
     reason: str
 
 
+class HistoryCopy(Struct, frozen=True):
+    """The snapshot that keeps the history which a compaction discards.
+
+    Until it is saved, it has no ``revision``, and ``bytes`` is an estimate.
+    ``reused``: it existed before this run.
+    """
+
+    path: str
+    bytes: int
+    revision: int | None = None
+    reused: bool = False
+
+
 class OperationResult(Struct, frozen=True):
     """The outcome of an operation.
 
@@ -73,3 +89,4 @@ class OperationResult(Struct, frozen=True):
     skipped: tuple[SkippedAction, ...] = ()
     keyspace: KeyspaceCount | None = None
     unresolved: tuple[Incident, ...] = ()
+    snapshot: HistoryCopy | None = None

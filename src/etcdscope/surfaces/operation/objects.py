@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import Struct
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.model.commands.operation import HistoryCopy, OperationResult, OperationStatus
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import Action, MemberFacts, member_of
 from etcdscope.model.public.contract import IncidentLine, latest_line
@@ -38,6 +38,20 @@ class PrefixSizeObject(Struct, frozen=True):
     bytes: int
 
 
+class SnapshotObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The snapshot that keeps the history which ``fix`` discards. It contains Secrets.
+
+    ``exists``: it is saved and verified; until then, ``bytes`` is an estimate.
+    ``reused``: it existed before this run.
+    """
+
+    path: str
+    bytes: int
+    exists: bool
+    reused: bool
+    revision: int | None = None
+
+
 class OperationObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The result of a run. The voters are counted before it; ``runbook`` is the plan by hand."""
 
@@ -56,6 +70,7 @@ class OperationObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     skipped: tuple[ActionObject, ...] = ()
     largest_prefixes: tuple[PrefixSizeObject, ...]
     unresolved: tuple[IncidentLine, ...]
+    snapshot: SnapshotObject | None = None
 
 
 def operation_object(command: str, result: OperationResult) -> OperationObject:
@@ -80,6 +95,17 @@ def operation_object(command: str, result: OperationResult) -> OperationObject:
         skipped=tuple(replace(_action(one.action), reason=one.reason) for one in result.skipped),
         largest_prefixes=tuple(PrefixSizeObject(c.prefix, c.keys, c.bytes) for c in cells),
         unresolved=tuple(map(latest_line, result.unresolved)),
+        snapshot=_snapshot(result.snapshot) if result.snapshot else None,
+    )
+
+
+def _snapshot(copy: HistoryCopy) -> SnapshotObject:
+    return SnapshotObject(
+        path=copy.path,
+        bytes=copy.bytes,
+        exists=copy.revision is not None,
+        reused=copy.reused,
+        revision=copy.revision,
     )
 
 

@@ -1,10 +1,11 @@
 """A plan, its progress and its result as text."""
 
+import shlex
 from collections.abc import Iterable, Iterator
 from typing import Final
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.model.commands.operation import HistoryCopy, OperationResult, OperationStatus
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import (
     Action,
@@ -19,6 +20,7 @@ from etcdscope.model.plan import (
     Plan,
     Promote,
     RemoveMember,
+    SaveSnapshot,
     member_of,
 )
 from etcdscope.model.records import replace
@@ -27,6 +29,7 @@ from etcdscope.model.text.formatting import count, size
 from etcdscope.model.text.printable import replace_unprintable
 from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import without_fix
+from etcdscope.runbooks.history_copy import SECRETS
 from etcdscope.runbooks.space import DELETE_OR_RAISE
 from etcdscope.surfaces.spans import Span, wrapped
 
@@ -39,6 +42,7 @@ _TITLES: Final[dict[type, str]] = {
     MoveLeader: "Move leadership to {}",
     Promote: "Promote {} to a voter",
     RemoveMember: "Remove {} from the cluster",
+    SaveSnapshot: "Save a snapshot",
 }
 _UNCHANGED: Final = "Nothing was changed."
 _ENDINGS: Final = {
@@ -60,6 +64,8 @@ def title(action: Action) -> str:
 def describe(action: Action) -> str:
     if isinstance(action, Manual):
         return action.say
+    if isinstance(action, SaveSnapshot):
+        return f"{title(action)} to {action.path}. {action.why}"
     if isinstance(action, Compact):
         return (
             f"{title(action)}. This destroys all revisions before {action.revision}; the current"
@@ -120,11 +126,24 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
     if not result.plan.actions:
         for note in result.plan.notes:
             yield from paragraph(note, width)
+    if result.snapshot and result.snapshot.revision and result.completed:
+        yield from snapshot_lines(result.snapshot, width)
     head, tail = _ENDINGS[result.status]
     if result.status is OperationStatus.DONE and result.unresolved:
         head = "Partly done."
     rest = "".join(f" {text}" for text in (result.summary, tail) if text)
     yield from wrapped([("", ""), (head, "bold"), (rest, "")], width)
+
+
+def snapshot_lines(copy: HistoryCopy, width: int | None) -> Lines:
+    """Say where the history is now. The path is never wrapped, so that it can be copied."""
+    say = (
+        f"The history up to revision {copy.revision} is in this snapshot of {size(copy.bytes)}."
+        f" {SECRETS} Delete it when you no longer need it. etcdscope undelete --from-snapshot"
+        " reads it, and with --from-revision brings back the keys of an earlier revision."
+    )
+    yield from paragraph(say, width)
+    yield [("  ", ""), (replace_unprintable(shlex.quote(copy.path)), "cyan")]
 
 
 def paragraph(text: str, width: int | None, style: str = "", indent: str = "") -> Lines:
