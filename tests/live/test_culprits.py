@@ -35,7 +35,8 @@ ACCOUNTS = "/api/v1/namespaces/default/serviceaccounts"
 async def token_of_reader(plane):
     await plane.until("/api/v1/namespaces/default")
     named = {"metadata": {"name": "reporter"}}
-    rules = [{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"]}]
+    resources = ["configmaps", "serviceaccounts"]
+    rules = [{"apiGroups": [""], "resources": resources, "verbs": ["get", "list"]}]
     binding = {"roleRef": {"kind": "ClusterRole", "name": "reporter"}}
     binding["subjects"] = [{"kind": "ServiceAccount", "name": "reporter", "namespace": "default"}]
     await plane.send("POST", ACCOUNTS, named)
@@ -44,15 +45,40 @@ async def token_of_reader(plane):
     return (await plane.send("POST", f"{ACCOUNTS}/reporter/token", {"spec": {}}))["status"]["token"]
 
 
-async def keep_listing(plane, token):
-    headers = {"Authorization": f"Bearer {token}", "Accept-Encoding": "identity"}
-    while True:
-        async with plane.http.get(CONFIGMAPS, headers=headers) as response:
-            await response.read()
+class Lister:
+    """Lists ConfigMaps again and again. Like client-go, it retries when Retry-After says so."""
+
+    def __init__(self, plane, token):
+        self.http, self.completed = plane.http, 0
+        self.headers = {"Authorization": f"Bearer {token}", "Accept-Encoding": "identity"}
+
+    async def status_of(self, path):
+        async with self.http.get(path, headers=self.headers) as response:
+            return response.status
+
+    async def keep_listing(self):
+        while True:
+            async with self.http.get(CONFIGMAPS, headers=self.headers) as response:
+                await response.read()
+            self.completed += response.status == 200
+            await asyncio.sleep(int(response.headers.get("Retry-After", 0)))
+
+    async def lists_per_second(self, seconds):
+        before = self.completed
+        await asyncio.sleep(seconds)
+        return (self.completed - before) / seconds
+
+
+async def paste(command, plane, home):
+    kubectl = shlex.join((await asyncio.to_thread(find, "kubectl")).argv)
+    script = f'kubectl() {{ command {kubectl} "$@"; }}; {command}'
+    variables = os.environ | {"HOME": str(home), "KUBECONFIG": str(plane.kubeconfig)}
+    assert await (await asyncio.create_subprocess_shell(script, env=variables)).wait() == 0
 
 
 @pytest.mark.timeout(300)
-async def test_the_client_of_a_storm_is_named_and_throttled(tmp_path):
+@pytest.mark.parametrize("at_once", [1, 4], ids=["serial", "concurrent"])
+async def test_the_step_for_a_storm_lowers_the_rate_of_lists(tmp_path, at_once):
     spec, flags = LabSpec(members=1, version="3.5", network="loopback"), ["--watch-cache=false"]
     async with (
         Lab.start(spec) as lab,
@@ -64,40 +90,40 @@ async def test_the_client_of_a_storm_is_named_and_throttled(tmp_path):
             flags=flags,
         ) as plane,
     ):
-        token = await token_of_reader(plane)
+        client = Lister(plane, await token_of_reader(plane))
         for number in range(8):
             large = {"metadata": {"name": f"large-{number}"}, "data": {"text": "x" * 400_000}}
             await plane.send("POST", CONFIGMAPS, large)
-        storm = asyncio.gather(*(keep_listing(plane, token) for _ in range(4)))
+        storm = asyncio.gather(*(client.keep_listing() for _ in range(at_once)))
         try:
             kubernetes = KubernetesSettings(kubeconfig=plane.kubeconfig)
             settings = Settings(access=Access(tuple(lab.endpoints)), kubernetes=kubernetes)
             checked = await check(settings, observe=20.0)
+            (incident,) = [one for one in checked.incidents if one.cause == "list-storm"]
+            assert "account default/reporter is reading large lists" in incident.title
+            assert "mostly of configmaps" in incident.summary
+            step, before = incident.runbook[0], await client.lists_per_second(5)
+
+            await paste(step.run, plane, tmp_path)
+
+            # This spans two of the adjustments in which priority levels borrow seats.
+            after = await client.lists_per_second(25)
+            assert after < before / 10, (before, after)
+            assert await client.status_of(f"{CONFIGMAPS}/large-0") == 200
+            assert await client.status_of(ACCOUNTS) == 200
+            assert await plane.get(CONFIGMAPS)
+            assert not (await check(settings, observe=10.0)).incidents
+
+            await paste(re.search("To undo that, run `(.+)`", step.say)[1], plane, tmp_path)
+
+            async with asyncio.timeout(60):
+                while (undone := await client.lists_per_second(2)) < before / 3:
+                    continue
+            print(f"lists a second: {before} before, {after} after, {undone} when undone")  # noqa: T201
         finally:
             storm.cancel()
             with suppress(asyncio.CancelledError):
                 await storm
-
-        (incident,) = [one for one in checked.incidents if one.cause == "list-storm"]
-        assert "account default/reporter is reading large lists" in incident.title
-        assert "mostly of configmaps" in incident.summary
-
-        kubectl = shlex.join((await asyncio.to_thread(find, "kubectl")).argv)
-        script = f'kubectl() {{ command {kubectl} "$@"; }}; {incident.runbook[0].run}'
-        home = os.environ | {"HOME": str(tmp_path)}
-        assert await (await asyncio.create_subprocess_shell(script, env=home)).wait() == 0
-        level = await plane.get(
-            "/apis/flowcontrol.apiserver.k8s.io/v1/prioritylevelconfigurations/catch-all"
-        )
-        async with asyncio.timeout(30):
-            while await level_of_lists(plane, token) != level["metadata"]["uid"]:  # noqa: ASYNC110
-                await asyncio.sleep(0.2)
-
-
-async def level_of_lists(plane, token):
-    headers = {"Authorization": f"Bearer {token}"}
-    async with plane.http.get(f"{CONFIGMAPS}?limit=1", headers=headers) as response:
-        return response.headers["X-Kubernetes-PF-PriorityLevel-UID"]
 
 
 @asynccontextmanager

@@ -126,8 +126,8 @@ def _for_culprit(resource: str, culprit: Consumer) -> Step:
         return _HOLD_LISTS
     if owner.kind == POD:
         return _MOVE_POD
-    if step := _LIMITS.get((owner.kind, resource)):
-        return Step(step.say, step.run + _ON_HOST)
+    if limit := _LIMITS.get((owner.kind, resource)):
+        return Step(limit.say, limit.run + _ON_HOST)
     step = _END if resource == MEMORY else _PAUSE
     if not culprit.pids:
         return Step("Stop {culprit}, or move it away.")
