@@ -13,6 +13,7 @@ import ipaddress
 import os
 import signal
 import sys
+import tempfile
 import time
 import uuid
 from collections.abc import Awaitable, Generator, Iterator
@@ -141,15 +142,8 @@ def pytest_sessionstart(session):
                 Path("/proc/self/autogroup").write_text(str(niceness), encoding="ascii")
 
 
-@pytest.fixture(autouse=True, scope="session")
-def _no_state_of_the_user(tmp_path_factory):
-    """Keep what wider fixtures start out of the real state directory."""
-    os.environ.pop("STATE_DIRECTORY", None)
-    os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
-
-
 @pytest.fixture(autouse=True)
-def state_home(_no_state_of_the_user):
+def state_home():
     """Give each test a state directory of its own, which is created only if it is used."""
     shared = os.environ["XDG_STATE_HOME"]
     os.environ["XDG_STATE_HOME"] = own = f"{shared}/{uuid.uuid4().hex}"
@@ -169,6 +163,10 @@ def exact(request):
 def pytest_configure(config) -> None:
     """Watch the boundary from the first test on."""
     keep_temporary_files_in_memory()
+    state = tempfile.TemporaryDirectory(prefix="state-")  # never the user's own
+    config.add_cleanup(state.cleanup)
+    os.environ["XDG_STATE_HOME"] = state.name
+    os.environ.pop("STATE_DIRECTORY", None)
     if config.getoption("hypothesis_seed", None) is not None:
         settings.load_profile("seeded")
     # Hypothesis mixes the literals of all imported modules into its examples, which would then

@@ -22,8 +22,8 @@ body:
       description: |
         Drop the file here. It lets us repeat the diagnosis. Press **Export for a bug report** on the incident in the web UI, or run one of these:
 
-        - For an incident: `etcdscope replay --data-dir DIR --incident last --export bug.recording.gz`
-        - For a missed fault: `etcdscope replay --data-dir DIR --cluster NAME --last 30m --export bug.recording.gz`
+        - For an incident: `etcdscope replay --incident last --export bug.recording.gz`
+        - For a missed fault: `etcdscope replay --cluster NAME --last 30m --export bug.recording.gz`
         - For a file from `watch --record`: `etcdscope replay FILE --export bug.recording.gz`
 
         Names and addresses become pseudonyms; measurements and times stay. `docs/replay.md` has the details.

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 from bench.beside_prometheus import results
@@ -115,6 +116,8 @@ class Site:
             *("--record", str(recording)),
         )
         async with AsyncExitStack() as stack:
+            data = stack.enter_context(TemporaryDirectory(prefix="etcdscope-"))
+            argv += ("--data-dir", data)
             self.agent = await spawn(argv, lab_id=self.lab.lab_id, log=log)
             stack.push_async_callback(stop_group, self.agent)
             await until_serving(self.agent, f"http://{address}/healthz", log)

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import time
+from contextlib import AsyncExitStack
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -261,11 +262,13 @@ async def test_a_rotated_token_stops_working_at_the_reload(path, serve):
     write_tokens("old")
     running = loader(path, "[agent]\ntoken-file = '~/read'\nwrite-token-file = '~/write'")
     reloader = ConfigReloader(path, running.file.text, running)
-    control, statuses = control_of(running.running, None, reloader), []
-    async with (
-        serve("127.0.0.1:0", "old-read", [], time.time, control=control) as server,
-        get(f"{server.url}/api/v1/events", "old-read") as stream,
-    ):
+    statuses = []
+    async with AsyncExitStack() as stack:
+        control = stack.enter_context(control_of(running.running, None, reloader))
+        server = await stack.enter_async_context(
+            serve("127.0.0.1:0", "old-read", [], time.time, control=control)
+        )
+        stream = await stack.enter_async_context(get(f"{server.url}/api/v1/events", "old-read"))
         write_tokens("new")
         await reloader.reload(lambda _: asyncio.sleep(0))
         with pytest.raises(aiohttp.ClientPayloadError):

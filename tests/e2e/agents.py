@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import shlex
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -39,6 +40,13 @@ class Agent:
         assert status == 200, (path, status, text)
         found: dict[str, Any] = json.loads(text)
         return found
+
+    async def write_token(self) -> str:
+        """Return the generated token, as a person who follows the agent's refusal gets it."""
+        async with aiohttp.request("POST", f"{self.url}/api/v1/silences", json={}) as answer:
+            assert answer.status == 403
+            _, path = shlex.split((await answer.json())["error"].rpartition(": ")[2])
+        return (await asyncio.to_thread(Path(path).read_text)).strip()
 
     async def check(self) -> dict[str, Any]:
         """Return what ``/api/v1/check`` says."""
@@ -140,7 +148,7 @@ async def heard(url: str, last: int | None = None) -> AsyncIterator[Heard]:
 
 
 def _url(run: Running) -> str:
-    found = re.search(r"listening on (http://\S+)", "\n".join(run.complaints))
+    found = re.search(r"listening on (https?://\S+)", "\n".join(run.complaints))
     return found[1] if found else ""
 
 

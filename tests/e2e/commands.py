@@ -76,7 +76,7 @@ async def _spawn(words: tuple[str | Path, ...], environ: dict[str, str]) -> Proc
         stdin=DEVNULL,
         stdout=PIPE,
         stderr=PIPE,
-        env=ENVIRONMENT | environ,
+        env=ENVIRONMENT | {"XDG_STATE_HOME": os.environ["XDG_STATE_HOME"]} | environ,
         limit=1 << 24,
         start_new_session=True,  # for its own share of the CPU; see ``pytest_sessionstart``
     )

@@ -19,6 +19,7 @@ async def test_lines_over_http_become_an_incident() -> None:
     headers = {"Content-Type": "application/x-ndjson"}
 
     async with agent("127.0.0.1:1") as one, aiohttp.ClientSession() as session:
+        headers["Authorization"] = f"Bearer {await one.write_token()}"
         async with session.post(f"{one.url}/api/v1/logs/m1", data=body, headers=headers) as answer:
             assert (answer.status, await answer.json()) == (202, {"taken": 2})
         await one.run.until(lambda: one.run.events("opened", cause="wal-corrupt"))

@@ -32,9 +32,10 @@ async def test_an_incident_is_silenced_and_the_silence_is_expired(pages, token):
         await page.get_by_role("link", name="Silence", exact=True).click()
         await page.get_by_label("Comment").fill(COMMENT)
         await page.get_by_role("button", name="Create silence").click()
-        if token:
-            await page.get_by_label("Write token").fill(token)
-            await page.get_by_role("button", name="Create silence").click()
+        await look.sees("--write-token-file" if token else "/write-token")
+        assert await look.sideways() <= 0
+        await page.get_by_label("Write token").fill(token or await served.write_token())
+        await page.get_by_role("button", name="Create silence").click()
         await look.sees(COMMENT, 'cause="member-down"', 'severity!="critical"', "Silenced:")
         assert not await look.barriers()
         await page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
@@ -62,6 +63,8 @@ async def test_a_recurring_silence_is_created_in_the_zone_of_the_browser(pages):
         await page.get_by_label("Duration").select_option(label="Recurring")
         await page.get_by_label("Comment").fill("patches")
         await page.get_by_label("Every").fill("Sun 22:00")
+        await page.get_by_role("button", name="Create silence").click()
+        await page.get_by_label("Write token").fill(await served.write_token())
         await page.get_by_role("button", name="Create silence").click()
         await look.sees("is not a recurring window")
         await page.get_by_label("Every").fill("Sun 22:00-06:00")

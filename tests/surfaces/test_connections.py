@@ -13,6 +13,7 @@ from tests.virtual_time import VirtualLoop
 
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.connections import UNAUTHORIZED_TIMEOUT_SECONDS, Connections
+from etcdscope.surfaces.web.control import AgentControl
 from etcdscope.surfaces.web.history import MAX_WAITING_REQUESTS
 from etcdscope.surfaces.web.server import serving
 
@@ -175,11 +176,12 @@ async def test_expensive_requests_take_turns_and_end_with_their_clients() -> Non
 def test_body_that_does_not_arrive_is_given_up() -> None:
     async def story() -> bytes:
         handle = ClusterHandle("default", state, take=lambda _, lines: len(lines))
-        async with serving("127.0.0.1:0", "", [handle], lambda: 1e9) as (url, *_):
+        control = AgentControl("write")
+        async with serving("127.0.0.1:0", "", [handle], lambda: 1e9, control=control) as (url, *_):
             reader, writer = await asyncio.open_connection("127.0.0.1", int(url.split(":")[2]))
             writer.write(
                 b"POST /api/v1/logs/m1 HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 9\r\n"
-                b"Content-Type: application/x-ndjson\r\n\r\n{"
+                b"Authorization: Bearer write\r\nContent-Type: application/x-ndjson\r\n\r\n{"
             )
             answer = await reader.read()  # until the server closes the connection
             writer.close()

@@ -206,7 +206,7 @@ async def test_an_agent_without_a_history_says_what_it_needs():
         refused = await get(server.url, "/clusters/prod/availability", 404)
         fleet = await get(server.url, "/availability")
 
-    assert "--data-dir" in refused["error"]
+    assert "without a history" in refused["error"]
     assert fleet == {"clusters": [], "failures": [refused["error"]]}
 
 

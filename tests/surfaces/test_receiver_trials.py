@@ -24,9 +24,11 @@ from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.web.control import AgentControl
 from etcdscope.surfaces.web.server import serving
 
+WRITER = {"Authorization": "Bearer write"}
+
 
 @asynccontextmanager
-async def agent(*options, token="", write_token=""):
+async def agent(*options, token="", write_token="write"):
     outbox = Outbox([queue for one in options for queue in one.queues(FakeClock())], SystemClock())
     outbox.router.external_url = "https://example.com/etcd"
     control = AgentControl(write_token, outbox)
@@ -36,7 +38,7 @@ async def agent(*options, token="", write_token=""):
         await delivery.close()
 
 
-async def call(url, headers=None, **body):
+async def call(url, headers=WRITER, **body):
     address = f"{url}/api/v1/receivers/test"
     async with aiohttp.request("POST", address, json=body, headers=headers) as response:
         return response.status, await response.json()
@@ -45,10 +47,10 @@ async def call(url, headers=None, **body):
 @pytest.mark.parametrize(
     ("token", "write_token", "headers", "status"),
     [
-        ("", "", {}, 200),
-        ("", "", {"Origin": "http://127.0.0.1:1"}, 403),
-        ("", "", {"X-Forwarded-For": "192.0.2.1"}, 403),
-        ("", "", {"Content-Type": "text/plain"}, 415),
+        ("", "", {}, 403),
+        ("", "write", {}, 403),
+        ("", "write", WRITER, 200),
+        ("", "write", WRITER | {"Content-Type": "text/plain"}, 415),
         ("read", "", {"Authorization": "Bearer read"}, 403),
         ("read", "write", {"Authorization": "Bearer read"}, 403),
         ("read", "write", {"Authorization": "Bearer write"}, 200),
@@ -117,7 +119,10 @@ async def test_an_invalid_test_is_refused(body, complaint):
 
 
 async def test_an_agent_without_receivers_of_its_own_says_so():
-    async with agent() as (url, _), serving_agents("127.0.0.1:0", "", [], lambda: AT) as front:
+    async with (
+        agent() as (url, _),
+        serving_agents("127.0.0.1:0", "", [], lambda: AT, control=AgentControl("write")) as front,
+    ):
         (alone, _), (in_front, response) = await call(url), await call(front.url)
 
     assert (alone, in_front) == (409, 409)

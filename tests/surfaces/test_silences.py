@@ -17,10 +17,11 @@ from etcdscope.surfaces.web.server import serving
 from etcdscope.surfaces.web.silences import NewSilence
 
 NEW = {"matchers": ["cluster=prod"], "seconds": 60, "comment": "work"}
+WRITER = {"Authorization": "Bearer write"}
 
 
 @asynccontextmanager
-async def agent(token="", write_token=""):
+async def agent(token="", write_token="write"):
     outbox = Outbox([], FakeClock())
     outbox.describe(ClusterLabels("prod", {"team": "db"}))
     control = AgentControl(write_token, outbox)
@@ -28,7 +29,7 @@ async def agent(token="", write_token=""):
         yield server.url, outbox.router.silences
 
 
-async def call(url, method="POST", path="", body=NEW, headers=None):
+async def call(url, method="POST", path="", body=NEW, headers=WRITER):
     address, body = f"{url}/api/v1/silences{path}", body if method == "POST" else None
     async with aiohttp.request(method, address, json=body, headers=headers) as response:
         return response.status, await response.json()
@@ -37,12 +38,10 @@ async def call(url, method="POST", path="", body=NEW, headers=None):
 @pytest.mark.parametrize(
     ("tokens", "headers", "status"),
     [
-        (("", ""), {}, 200),
+        (("", ""), {}, 403),
+        (("", ""), {"Authorization": "Bearer "}, 403),
         (("", ""), {"Origin": "http://127.0.0.1:1"}, 403),
-        (("", ""), {"Origin": "null"}, 403),
-        (("", ""), {"Sec-Fetch-Site": "same-site"}, 403),
         (("", ""), {"Host": "example.com", "Origin": "http://example.com"}, 403),
-        (("", ""), {"X-Forwarded-For": "192.0.2.1"}, 403),
         (("read", ""), {}, 401),
         (("read", ""), {"Authorization": "Bearer read"}, 403),
         (("read", "write"), {"Authorization": "Bearer read"}, 403),
@@ -50,7 +49,7 @@ async def call(url, method="POST", path="", body=NEW, headers=None):
         (("", "write"), {}, 403),
     ],
 )
-async def test_only_the_write_token_or_a_local_client_changes_silences(tokens, headers, status):
+async def test_only_the_write_token_changes_silences(tokens, headers, status):
     async with agent(*tokens) as (url, silences):
         created, _ = await call(url, body=NEW | {"id": "one"}, headers=headers)
         expired, _ = await call(url, "DELETE", "/one", headers=headers)
@@ -60,7 +59,7 @@ async def test_only_the_write_token_or_a_local_client_changes_silences(tokens, h
 
 async def test_the_content_type_of_an_html_form_is_refused():
     async with agent() as (url, _):
-        assert (await call(url, headers={"Content-Type": "text/plain"}))[0] == 415
+        assert (await call(url, headers=WRITER | {"Content-Type": "text/plain"}))[0] == 415
 
 
 @pytest.mark.parametrize(
@@ -97,7 +96,7 @@ async def test_every_agent_gets_a_silence_and_one_that_does_not_is_named():
             agents.append(RemoteAgent(AgentAddress(name, url, token)))
             stores.append(silences)
         front = await stack.enter_async_context(
-            serving_agents("127.0.0.1:0", "", agents, lambda: AT)
+            serving_agents("127.0.0.1:0", "", agents, lambda: AT, control=AgentControl("write"))
         )
 
         _, created = await call(front.url)

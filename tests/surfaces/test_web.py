@@ -33,6 +33,7 @@ from etcdscope.model.vitals import VitalSign
 from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web import assets
+from etcdscope.surfaces.web.control import AgentControl
 from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.server import MAX_BODY_BYTES, STALE_SECONDS, ListenError, serving
 from etcdscope_lab.programs import find
@@ -412,7 +413,9 @@ async def test_no_check_before_the_first_evaluation() -> None:
 # --- logs ------------------------------------------------------------------------------------
 
 
-async def posted(url: str, body: bytes, kind: str = "application/x-ndjson", token: str = "") -> int:
+async def posted(
+    url: str, body: bytes, kind: str = "application/x-ndjson", token: str = "write"
+) -> int:
     headers = {"Content-Type": kind, **({"Authorization": f"Bearer {token}"} if token else {})}
     async with (
         aiohttp.ClientSession() as session,
@@ -431,7 +434,8 @@ async def taking(token: str = "") -> AsyncIterator[tuple[str, list[tuple[str, by
         return None if member == "m9" else 1
 
     watched = ClusterHandle("default", state, take=take)
-    async with serving("127.0.0.1:0", token, [watched], lambda: AT) as (url, *_):
+    control = AgentControl("write")
+    async with serving("127.0.0.1:0", token, [watched], lambda: AT, control=control) as (url, *_):
         yield f"{url}/api/v1/logs", taken
 
 
@@ -472,11 +476,14 @@ async def test_pasted_texts(body: bytes, kind: str, status: int) -> None:
         assert await posted(f"{url}/api/v1/diagnosis", body, kind) == status
 
 
-async def test_logs_require_the_token() -> None:
-    async with taking(TOKEN) as (url, taken):
-        assert await posted(f"{url}/m1", b"{}") == 401
+@pytest.mark.parametrize(
+    ("token", "sent", "status"), [("", "", 403), (TOKEN, "", 401), (TOKEN, TOKEN, 403)]
+)
+async def test_logs_require_the_write_token(token, sent, status) -> None:
+    async with taking(token) as (url, taken):
+        assert await posted(f"{url}/m1", b"{}", token=sent) == status
         assert not taken
-        assert await posted(f"{url}/m1", b"{}", token=TOKEN) == 202
+        assert await posted(f"{url}/m1", b"{}") == 202
 
 
 # --- strangers on this machine, and files ----------------------------------------------------
@@ -698,7 +705,9 @@ async def several(*keys: str) -> AsyncIterator[str]:
         verdict = replace(healthy(), cluster=f"id-of-{key}")
         return ClusterHandle(key, lambda: replace(state(), verdict=verdict), name=key, take=take)
 
-    async with serving("127.0.0.1:0", "", [watched(key) for key in keys], lambda: AT) as (url, *_):
+    async with serving(
+        "127.0.0.1:0", "", [watched(key) for key in keys], lambda: AT, control=AgentControl("write")
+    ) as (url, *_):
         yield url
 
 

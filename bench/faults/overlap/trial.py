@@ -119,8 +119,10 @@ class Trial:
         address = _free_address()
         argv = (self.setup.programs / "etcdscope", "serve", "--listen", address)
         flags = ("--slack", chat_url, "--record", self.directory / AGENT_RECORDING)
+        data = self.directory / "data"
+        shutil.rmtree(data, ignore_errors=True)  # of an earlier trial
         async with (
-            self._etcdscope((*argv, *flags), "agent.log") as agent,
+            self._etcdscope((*argv, *flags, "--data-dir", data), "agent.log") as agent,
             background(self._read_lines(agent)),
         ):
             if not await _until(lambda: self.run.agent_answers()[-1].level == "ok", START_SECONDS):

@@ -92,7 +92,7 @@ def change_sources(
 
     summaries = ChangesSource(connect, clock, window, findings)
     writers = WritersSource(connect, clock, window, findings)
-    for_history = writers.when_needed if clients and settings.data_dir else dict
+    for_history = writers.when_needed if clients and settings.history_dir else dict
     scopes = ScopeDeletionSource(connect, clock, window, settings.protected_namespaces)
     return lambda: {SCOPES_ENDPOINT: scopes, **summaries.when_needed(), **for_history()}
 

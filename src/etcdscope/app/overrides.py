@@ -34,7 +34,7 @@ def override_settings(main: Settings, resource: str) -> Settings:
         limits=main.limits,
         acceptances=main.acceptances,
         availability_target=main.availability_target,
-        data_dir=main.data_dir,
+        data_dir=main.history_dir,
     )
 
 

@@ -32,10 +32,10 @@ async def discovered(
     ``waits``: an outage of Prometheus is no error. Errors: PrometheusError, SettingsError.
     """
     troubled: Sequence[str] = ()
-    if settings.data_dir:
+    if settings.history_dir:
         from etcdscope.store.scraped_names import stored_clusters
 
-        stored = await stored_clusters(settings.data_dir)
+        stored = await stored_clusters(settings.history_dir)
         prometheus, troubled = replace(prometheus, stored=stored.fingerprints), stored.troubled
     now = time()
     async with PrometheusClient(prometheus.access) as client:

@@ -30,7 +30,7 @@ _NOT_OF_POLLING = frozenset({
     "data_dir", "history_from", "record", "listen", "token", "write_token", "receivers",
     "external_url", "registry", "also", "prometheus", "shares", "own_health", "workers", "agents",
     "limits", "acceptances", "labels", "discovers", "problems", "partner", "silences",
-    "availability_target",
+    "availability_target", "history", "listen_tls",
 })  # fmt: skip
 
 
@@ -80,8 +80,9 @@ class Workers(Struct, frozen=True):
 
 @dataclass(frozen=True, kw_only=True)
 class Settings:
-    """What the user asked for. ``data_dir``: where history and queues are kept, if they are;
-    ``history_from``: which Prometheus has the history instead.
+    """What the user asked for. ``data_dir``: where history and queues are kept, if they are.
+    ``history``: False keeps only the queues there, and with True the lack of a history is a fault.
+    ``history_from``: which Prometheus has the history instead. ``listen_tls``: certificate and key.
 
     ``node_exporters``: URLs by the name of the member on that host. ``name`` and
     ``labels``: what the user calls the cluster. ``also``: further clusters that the same agent
@@ -101,9 +102,11 @@ class Settings:
     limits: Mapping[str, Limits] = field(default_factory=dict)
     acceptances: tuple[Acceptance, ...] = ()
     data_dir: Path | None = None
+    history: bool | None = None
     history_from: "PrometheusAccess | None" = None
     record: Path | None = None
     listen: str = "127.0.0.1:2390"
+    listen_tls: tuple[Path, Path] | None = None
     token: str = field(default="", repr=False)
     write_token: str = field(default="", repr=False)
     receivers: tuple["ReceiverOptions", ...] = ()
@@ -145,6 +148,10 @@ class Settings:
             for one in (self, *self.also)
             if self.monitors(one.name, one.scraped.shard_key if one.scraped else "")
         )
+
+    @property
+    def history_dir(self) -> Path | None:
+        return None if self.history is False else self.data_dir
 
     @property
     def accepted(self) -> AcceptedCauses:

@@ -1,9 +1,9 @@
 """Opens the history, recordings and the queues of receivers."""
 
 import logging
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
-from functools import partial
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, nullcontext
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from etcdscope.app.settings import Settings
@@ -18,7 +18,6 @@ from etcdscope.model.signal import (
     STORE_FAILING,
 )
 from etcdscope.monitoring.fleet import ClusterWatcher
-from etcdscope.runtime.threads import in_thread
 
 if TYPE_CHECKING:
     from etcdscope.model.incident import Incident
@@ -42,8 +41,9 @@ async def open_history(
 
     ``shared``: other processes write into it as well.
     """
-    if settings.data_dir is None:
-        yield None
+    if settings.history_dir is None:
+        with nullcontext() if shared else _locked(settings.data_dir):
+            yield None
         return
     from etcdscope.store.database import DiskError
     from etcdscope.store.history import History
@@ -52,7 +52,7 @@ async def open_history(
         history = None
         try:
             history = await stack.enter_async_context(
-                History.open(settings.data_dir, shared=shared)
+                History.open(settings.history_dir, shared=shared)
             )
         except DiskError as error:  # a full disk may be the very fault that is to be reported
             log.error("%s. Monitoring without history until the next start.", error)  # noqa: TRY400
@@ -77,14 +77,20 @@ async def open_reader(
 @asynccontextmanager
 async def own_data_dir(settings: Settings) -> AsyncIterator[None]:
     """Keep other agents out of the data directory, for workers that share it."""
-    if settings.data_dir is None:
+    async with open_history(settings):
+        pass  # merges what the previous run has left
+    with _locked(settings.data_dir):
+        yield
+
+
+@contextmanager
+def _locked(data_dir: Path | None) -> Iterator[None]:
+    if data_dir is None:
         yield
         return
     from etcdscope.store.database import Lock
 
-    async with open_history(settings):
-        pass  # merges what the previous run has left
-    lock = await in_thread(partial(Lock, settings.data_dir))
+    lock = Lock(data_dir)
     try:
         yield
     finally:
@@ -184,16 +190,22 @@ async def _known(reader: "HistoryReader") -> Sequence[str]:
 
 
 def own_health(
-    history: "History | None", outbox: "Outbox | Relay | None", clock: Clock
+    history: "History | None",
+    outbox: "Outbox | Relay | None",
+    clock: Clock,
+    wanted_at: float | None = None,
 ) -> Iterable[Observation]:
-    """Yield the health of the agent's own receivers, store and partner."""
+    """Yield the health of the agent's own receivers, store and partner.
+
+    ``wanted_at``: since when the agent should keep a history, if it should.
+    """
     now = clock.now()
     for health in outbox.health() if outbox else ():
         since = health.failing_since
         yield Observation(SINK_FAILING, now - since if since else 0.0, health.name)
         yield Observation(SINK_DROPPED, float(health.dropped), health.name)
-    if history:
-        since = history.health().failing_since
+    if history or wanted_at is not None:
+        since = history.health().failing_since if history else wanted_at
         yield Observation(STORE_FAILING, now - since if since else 0.0)
     if outbox:
         presence = outbox.presence()

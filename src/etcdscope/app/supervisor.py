@@ -8,6 +8,7 @@ died or hangs continues with them.
 import asyncio
 import logging
 import pickle
+import secrets
 import time
 from asyncio.subprocess import PIPE, Process
 from collections import defaultdict
@@ -61,6 +62,8 @@ REPORT_SECONDS: Final = 5.0
 RESUME_SECONDS: Final = 20.0
 # Heartbeats stop when a worker has evaluated none of its clusters for this long.
 STALLED_SECONDS: Final = 120.0
+# This process checks the tokens of clients, and passes their changes on with this one.
+_WORKERS_TOKEN: Final = secrets.token_hex(32)
 
 
 @dataclass(slots=True, eq=False)
@@ -208,7 +211,7 @@ async def supervise(
         folder = Path(stack.enter_context(TemporaryDirectory(prefix="etcdscope-")))
         pool = _Pool(settings, split, folder, outbox, named)
         agents = [worker.agent for worker in pool.workers]
-        control = control_of(settings, outbox, reloader)
+        control = stack.enter_context(control_of(settings, outbox, reloader))
         served = await stack.enter_async_context(
             serving_agents(settings.listen, settings.token, agents, clock.now, ready, control)
         )
@@ -302,7 +305,8 @@ def assignments(
                 shares=(*settings.shares, Share(number, count, places)),
                 listen=f"unix:{folder / str(number)}",
                 token="",
-                write_token="",
+                write_token=_WORKERS_TOKEN,
+                listen_tls=None,
                 receivers=(),
                 own_health=number == first,
             ),
@@ -317,6 +321,7 @@ def _agent(assignment: Assignment, number: int) -> RemoteAgent:
     return RemoteAgent(
         AgentAddress(
             f"worker {number}",
+            token=settings.write_token,
             socket=settings.listen.removeprefix("unix:"),
             clusters=tuple(one.name for one in settings.clusters),
             absent=ABSENT,

@@ -72,8 +72,11 @@ class WatcherFactory:
     routed: Callable[[Settings, EtcdRoute], None] = lambda _, __: None
     alone: bool = field(init=False, default=True)
     _names: list[str] = field(init=False, default_factory=list)
+    _history_wanted_at: float | None = field(init=False, default=None)
 
     def __post_init__(self) -> None:
+        if self.settings.history:
+            self._history_wanted_at = self.shared.clock.now()
         self.use(self.settings)
 
     def use(self, settings: Settings) -> None:
@@ -222,4 +225,4 @@ class WatcherFactory:
         shared = self.shared
         if not self._is_first(one):
             return ()
-        return own_health(shared.history, shared.outbox, shared.clock)
+        return own_health(shared.history, shared.outbox, shared.clock, self._history_wanted_at)

@@ -2,8 +2,8 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -102,14 +102,25 @@ def _report(data_dir: Path, watcher: ClusterWatcher, request: ReportRequest) -> 
     return asyncio.run(report_text(data_dir, watcher.stored_as[0], request))
 
 
+@contextmanager
 def control_of(
     settings: Settings, outbox: "Outbox | None", reloader: "ConfigReloader | None"
-) -> "AgentControl":
+) -> Iterator["AgentControl"]:
+    """Yield what the server needs, with a generated write token if none is configured."""
+    from etcdscope.surfaces.web.certificate import ServerCertificate
     from etcdscope.surfaces.web.control import AgentControl
+    from etcdscope.surfaces.web.generated_token import generated_token
 
-    if reloader is None:
-        return AgentControl(settings.write_token, outbox)
-    return AgentControl(settings.write_token, outbox, reloader.status, reloader.token_users.append)
+    certificate = ServerCertificate(*settings.listen_tls) if settings.listen_tls else None
+    with nullcontext() if settings.write_token else generated_token(settings.data_dir) as generated:
+        yield AgentControl(
+            settings.write_token,
+            outbox,
+            reload=reloader.status if reloader else None,
+            follow_tokens=reloader.token_users.append if reloader else None,
+            generated=generated,
+            certificate=certificate,
+        )
 
 
 @asynccontextmanager
@@ -124,17 +135,20 @@ async def serve_http(
     """Serve HTTP. ``ready`` gets the address; ``show`` adds clusters before the first request."""
     from etcdscope.surfaces.web.server import serving
 
-    control, now = control_of(settings, outbox, reloader), shared.clock.now
     bench_records = BenchRecords(shared.history)
     await bench_records.load()
-    async with serving(settings.listen, settings.token, (), now, ready, control) as server:
+    async with AsyncExitStack() as stack:
+        control = stack.enter_context(control_of(settings, outbox, reloader))
+        server = await stack.enter_async_context(
+            serving(settings.listen, settings.token, (), shared.clock.now, ready, control)
+        )
         show(
             ClusterPages(
                 server,
                 shared,
                 bench_records,
                 reads_keys=settings.registry,
-                data_dir=settings.data_dir,
+                data_dir=settings.history_dir,
             )
         )
         log.info("listening on %s", server.url)
@@ -149,10 +163,11 @@ async def show_agents(
     from etcdscope.surfaces.federation.server import serving_agents
 
     agents = [RemoteAgent(address) for address in settings.agents]
-    control, now = control_of(settings, None, reloader), SystemClock().now
-    async with serving_agents(
-        settings.listen, settings.token, agents, now, ready, control
-    ) as served:
+    async with AsyncExitStack() as stack:
+        control, now = stack.enter_context(control_of(settings, None, reloader)), SystemClock().now
+        served = await stack.enter_async_context(
+            serving_agents(settings.listen, settings.token, agents, now, ready, control)
+        )
         log.info("listening on %s", served.url)
         if reloader:
             await reloader.run(lambda new: served.follow(new.agents))

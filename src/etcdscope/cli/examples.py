@@ -16,8 +16,8 @@ EXAMPLES: Final = {
     "watch": ("--endpoints 127.0.0.1:2379", "--kubernetes --json"),
     "top": ("--endpoints 127.0.0.1:2379", "--agent http://127.0.0.1:2390"),
     "serve": (
-        "--endpoints 127.0.0.1:2379 --data-dir data",
-        "--kubernetes --data-dir data --slack-file slack-url",
+        "--endpoints 127.0.0.1:2379",
+        "--kubernetes --slack-file slack-url",
         "--config etcdscope.toml",
     ),
     "silence": ("add member=m2 --for 2h --comment 'New disk'", "list"),
@@ -36,11 +36,11 @@ EXAMPLES: Final = {
     "registry changes": ("--since 10m", "--follow"),
     "inspect": ("/var/lib/etcd", "m1 m2 m3.tgz"),
     "replay": (
-        "--data-dir /var/lib/etcdscope --incident last",
+        "--incident last",
         "--prometheus http://prometheus:9090 --last 12h",
     ),
     "report": (
-        "--data-dir /var/lib/etcdscope last -o incident.md",
+        "last -o incident.md",
         "--data-dir /var/lib/etcdscope --since 30d",
     ),
     "fix": ("--endpoints 127.0.0.1:2379 --dry-run",),

@@ -109,6 +109,13 @@ def _cached_context(
     return client_context(security, verify=verify, alpn=alpn)
 
 
+def server_context(cert: Path, key: Path) -> ssl.SSLContext:
+    """Return a context with which to accept connections. Errors: EtcdError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    _load_chain(context, cert, key)
+    return context
+
+
 def _load_system_cas(context: ssl.SSLContext) -> None:
     context.load_default_certs(ssl.Purpose.SERVER_AUTH)
     if not ssl.get_default_verify_paths().cafile:

@@ -8,6 +8,10 @@ class SettingsError(Exception):
     """A wrong setting, in one sentence: where, what, and what to use instead."""
 
 
+class NoHomeError(SettingsError):
+    """The user has no home directory, as in many containers."""
+
+
 class FileContentError(OSError):
     """A file was opened, but its content cannot be used.
 

@@ -1,9 +1,10 @@
 """Paths from flags, variables and configuration files, which no shell has expanded."""
 
+from collections.abc import Mapping
 from os import PathLike, environ, fspath, statvfs
 from pathlib import Path
 
-from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.errors import NoHomeError, SettingsError
 
 _KEEP_FREE_BYTES = 128 * 2**20  # two of etcd's WAL segments
 
@@ -23,18 +24,23 @@ def optional_path(value: str | PathLike[str] | None) -> Path | None:
     return expand_path(value) if value else None
 
 
+def unit_state_directory(variables: Mapping[str, str] = environ) -> Path | None:
+    """Return the StateDirectory of our systemd unit, if there is one."""
+    return optional_path(variables.get("STATE_DIRECTORY", "").partition(":")[0])
+
+
 def state_directory() -> Path:
     """Return where etcdscope keeps what must outlast a run. The directory may not exist yet.
 
-    Errors: ``SettingsError``, for a user without a home directory.
+    Errors: ``NoHomeError``.
     """
-    if of_unit := environ.get("STATE_DIRECTORY", "").partition(":")[0]:  # systemd sets it
-        return expand_path(of_unit)
+    if of_unit := unit_state_directory():
+        return of_unit
     # The XDG specification says to ignore a relative path.
     for base in (Path(environ.get("XDG_STATE_HOME", "")), expand_path("~/.local/state")):
         if base.is_absolute():
             return base / "etcdscope"
-    raise SettingsError("this user has no home directory, and XDG_STATE_HOME is not set")
+    raise NoHomeError("this user has no home directory, and XDG_STATE_HOME is not set")
 
 
 def usable_bytes(directory: str | PathLike[str]) -> int:

@@ -138,6 +138,7 @@ class ClusterWatcher:
         self._restored_readings: tuple[Reading, ...] = ()
         self._closed: tuple[Incident, ...] = ()
         self._claimed: tuple[str, ...] = ()
+        self._ended_earlier: set[str] = set()
         self._logged_notices: set[str] = set()
         self._taken_closures: set[Closure] = set()
         self._past_events: PastEvents | None = None  # until an engine has reached the present
@@ -192,7 +193,7 @@ class ClusterWatcher:
     def adopt(self, incidents: Iterable[Incident]) -> None:
         """Also continue these incidents, which the history may lack; call before ``run``."""
         by_id = {one.id: self._named(one) for one in (*self.incidents, *incidents)}
-        self.incidents = tuple(by_id.values())
+        self.incidents = tuple(one for one in by_id.values() if one.id not in self._ended_earlier)
 
     def close_event(self, closure: Closure) -> bool:
         """Pass a closure to the next evaluation. Return False if no engine runs."""
@@ -242,15 +243,16 @@ class ClusterWatcher:
         from etcdscope.store.long_series import restored
 
         self._claimed = await self._persisted_states.claim(self.former_names)
-        self._persisted = await self._persisted_states.recall(
-            await self._addresses(), self._claimed
-        )
+        addresses = await self._addresses()
+        self._persisted = await self._persisted_states.recall(addresses, self._claimed)
         saved_ids = (self._persisted.home, self._persisted.cluster) if self._persisted else ()
         own_keys = {*self._claimed, *saved_ids, self._fallback_key} & {*clusters}
-        if (
-            self._is_only_cluster and self._shared.history
-        ):  # a Prometheus has those of other agents too
-            own_keys = {*clusters}
+        # A Prometheus has the clusters of other agents too.
+        if self._is_only_cluster and (history := self._shared.history):
+            others = await self._persisted_states.elsewhere(addresses, self._claimed) - own_keys
+            own_keys = {*clusters} - others
+            for key in sorted(others):
+                self._end_earlier(history, key, await reader.open_incidents(key))
         found = [await reader.open_incidents(cluster) for cluster in sorted(own_keys)]
         # One etcd cluster may be monitored under several names.
         names = ("", self.name, *self.former_names)
@@ -264,6 +266,15 @@ class ClusterWatcher:
             ]
             closed = (i for one in spans for i in one if i.state == "resolved")
             self._closed = tuple(i for i in closed if i.cluster_name in names)
+
+    def _end_earlier(self, history: "History", key: str, incidents: Sequence[Incident]) -> None:
+        """End the incidents of another cluster, which an earlier run has monitored."""
+        from etcdscope.sinks.notification import closing_event
+
+        if incidents:
+            now = self._shared.clock.now()
+            history.append(key, Evaluation(now, ()), [closing_event(one, now) for one in incidents])
+            self._ended_earlier |= {one.id for one in incidents}
 
     async def _addresses(self) -> tuple[str, ...]:
         try:

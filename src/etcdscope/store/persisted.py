@@ -65,6 +65,18 @@ class PersistedStates:
         ]
         return max(known, key=lambda m: m.index.at, default=None)
 
+    async def elsewhere(self, given: Sequence[str], claimed: Sequence[str] = ()) -> set[str]:
+        """Return the keys of the clusters that were monitored at other endpoints than these."""
+        if self._history is None or not given:
+            return set()
+        return {
+            key
+            for cluster, m in (await self._history.recall_all(MEMORY)).items()
+            if isinstance(m, PersistedState) and m.endpoints and not set(given) & set(m.endpoints)
+            if cluster not in claimed
+            for key in (cluster, m.cluster)
+        }
+
     def keep(self, window: Window, *, last: bool = False) -> None:
         persisted = window.persisted
         if self._history is None or not persisted.home or persisted is self._kept:

@@ -11,10 +11,11 @@ from urllib.parse import quote, urlencode
 from cyclopts import Parameter
 
 from etcdscope.cli.flags.access import Json
-from etcdscope.cli.flags.agent_client import select_clusters
+from etcdscope.cli.flags.agent_client import DEFAULT_LISTEN, select_clusters
 from etcdscope.cli.flags.periods import period_end
 from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
+from etcdscope.cli.terminal.output import notice
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.paths import expand_path, optional_path
@@ -41,8 +42,9 @@ def report(
     data_dir: Annotated[
         Path | None,
         Parameter(
-            help="The agent's data directory. Default: that of --config, or ETCDSCOPE_DATA_DIR."
-            " Without one, the running agent writes the report."
+            help="The agent's data directory. Default: that of --config, ETCDSCOPE_DATA_DIR, or"
+            " the one that `serve` uses without this flag. An agent with another one writes the"
+            " report itself."
         ),
     ] = None,
     since: Annotated[
@@ -76,8 +78,6 @@ def report(
     If you name an incident, the report is its post-mortem timeline. Otherwise it covers a period:
     availability, incidents by cause, database growth and open risks.
     """
-    from etcdscope.app.report_text import report_text
-
     if incident is not None and (since or until):
         raise SettingsError("give either an incident, or a period with --since and --until.")
     zone = parse_zone(timezone or "UTC", "--timezone")
@@ -87,18 +87,38 @@ def report(
         format="json" if json else format_ or _format_of(output),
         timezone=str(zone),
     )
-    if directory := _directory(data_dir, agent):
-        text = run(report_text(directory, cluster, request))
-    else:
-        text = run(_from_agent(agent, cluster, request))
+    text = run(_text(data_dir, agent, cluster, request))
     if output is None or str(output) == "-":
         sys.stdout.buffer.write(text.encode())
     else:
         expand_path(output).write_text(text, "utf-8")
 
 
-def _directory(data_dir: Path | None, agent: ConfiguredAgent) -> Path | None:
-    """Return the data directory to read; None if the agent must be asked."""
+async def _text(
+    data_dir: Path | None, agent: ConfiguredAgent, cluster: str | None, request: ReportRequest
+) -> str:
+    """Prefer a running agent's history to one that an earlier agent has left."""
+    from etcdscope.app.data_directory import default_history, running_history
+    from etcdscope.app.report_text import report_text
+
+    listen = (agent.options().listen or DEFAULT_LISTEN) if agent.config else None
+    is_local = not (agent.agent or (not agent.config and os.environ.get("ETCDSCOPE_AGENT")))
+    directory = _given_directory(data_dir, agent)
+    if is_local and not directory:
+        directory = running_history(listen or DEFAULT_LISTEN)
+    if not directory:
+        from etcdscope.surfaces.federation.agent import NoAgentRefusal
+
+        try:
+            return await _from_agent(agent, cluster, request)
+        except NoAgentRefusal:
+            if not (is_local and (directory := default_history(listen))):
+                raise
+        notice(f"reading the history in {directory}.")
+    return await report_text(directory, cluster, request)
+
+
+def _given_directory(data_dir: Path | None, agent: ConfiguredAgent) -> Path | None:
     if data_dir and agent.agent:
         raise SettingsError("give either --data-dir or --agent.")
     if data_dir:
@@ -127,7 +147,7 @@ async def _from_agent(flags: ConfiguredAgent, cluster: str | None, request: Repo
             listed = await agent.call("GET", "/clusters", None, ClustersObject)
         except Refusal as refusal:
             advice = "To read its history without it, give --data-dir DIR."
-            raise Refusal(refusal.status, f"{refusal} {advice}") from None
+            raise type(refusal)(refusal.status, f"{refusal} {advice}") from None
         selected, *others = select_clusters(listed.clusters, cluster)
         if others:
             raise SettingsError(

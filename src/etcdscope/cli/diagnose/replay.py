@@ -44,8 +44,8 @@ class StoredHistory:
     data_dir: Annotated[
         Path | None,
         Parameter(
-            help="An agent's data directory; the agent can keep running. Without another source,"
-            " ETCDSCOPE_DATA_DIR is used."
+            help="An agent's data directory; the agent can keep running. Default:"
+            " ETCDSCOPE_DATA_DIR, or the one that `serve` uses without this flag."
         ),
     ] = None
     cluster: Annotated[str | None, Parameter(help="Name or id of one of its clusters.")] = None
@@ -62,7 +62,7 @@ def replay(
     last: Annotated[
         str | None,
         Parameter(
-            help=f"How far to look back. Default: {LAST}, or {_LAST_STORED} with --data-dir."
+            help=f"How far to look back. Default: {LAST}, or {_LAST_STORED} in an agent's history."
         ),
     ] = None,
     from_: Annotated[
@@ -108,7 +108,7 @@ def replay(
     if prometheus.prometheus:
         from etcdscope.app.scraped import look_back
 
-        _refuse({"--export": export}, "works only with --data-dir or a recording.")
+        _refuse({"--export": export}, "works only with an agent's history or a recording.")
         start, end = span(last, from_, to)
         with progress() as shown:
             settings = prometheus.settings(login.security(), configuration)
@@ -143,7 +143,12 @@ def _with_one_source(
         selection = {"--cluster": history.cluster, "--incident": history.incident}
         _refuse(selection, "works only with --data-dir.")
         return history
-    if not (data_dir := history.data_dir or os.environ.get("ETCDSCOPE_DATA_DIR")):
+    from etcdscope.app.data_directory import default_history
+
+    data_dir = history.data_dir or os.environ.get("ETCDSCOPE_DATA_DIR")
+    if not data_dir and (data_dir := default_history()):
+        notice(f"reading the history in {data_dir}.")
+    if not data_dir:
         raise SettingsError(
             "replay: name a recording, or a Prometheus with --prometheus URL, or an agent's history"
             " with --data-dir DIR."

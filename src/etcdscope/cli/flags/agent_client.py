@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from etcdscope.surfaces.view.shapes import SummaryObject
 
 Response = TypeVar("Response")
-DEFAULT_AGENT: Final = "http://127.0.0.1:2390"
+DEFAULT_LISTEN: Final = "127.0.0.1:2390"
+DEFAULT_AGENT: Final = f"http://{DEFAULT_LISTEN}"
 # Longer than an agent waits for the agents behind it.
 TIMEOUT_SECONDS: Final = 20.0
 AGENT_GROUP: Final = Group("Agent", sort_key=8)
@@ -42,7 +43,8 @@ class AgentFlags:
         Path | None,
         Parameter(
             help="File with the agent's token; changes need its write token. Default:"
-            " ETCDSCOPE_TOKEN, or ETCDSCOPE_WRITE_TOKEN."
+            " ETCDSCOPE_TOKEN or ETCDSCOPE_WRITE_TOKEN, or the token that an agent on this host"
+            " has generated."
         ),
     ] = None
 
@@ -69,7 +71,10 @@ class AgentFlags:
         option = (
             "--token-file or ETCDSCOPE_WRITE_TOKEN" if write else "--token-file or ETCDSCOPE_TOKEN"
         )
-        agent = RemoteAgent(AgentAddress(split_url(url).netloc, url, token, option=option), seconds)
+        address = AgentAddress(
+            split_url(url).netloc, url, token, option=option, finds_token=not self.token_file
+        )
+        agent = RemoteAgent(address, seconds)
         try:
             yield agent
         finally:

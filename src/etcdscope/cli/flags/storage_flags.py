@@ -1,4 +1,4 @@
-"""--data-dir and --record, which watch, top and serve share."""
+"""--data-dir and --record, which the commands that monitor share."""
 
 from pathlib import Path
 from typing import Annotated

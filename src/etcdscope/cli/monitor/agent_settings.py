@@ -21,10 +21,11 @@ from etcdscope.cli.configuration.settings import Notices, settings_of
 from etcdscope.cli.configuration.tables import FLAGS_ONLY, completed, known, options, variables_of
 from etcdscope.cli.configuration.warnings import discovery_warnings, file_warnings, routing_warnings
 from etcdscope.cli.flags.access import Cluster
+from etcdscope.cli.flags.agent_client import DEFAULT_LISTEN
 from etcdscope.cli.monitor.agents import addresses
-from etcdscope.cli.monitor.watching import Data, Shard
+from etcdscope.cli.monitor.watching import Shard
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.inputs.paths import optional_path
+from etcdscope.inputs.paths import expand_path, optional_path, unit_state_directory
 from etcdscope.inputs.text import read_secret
 from etcdscope.inputs.urls import base_url, without_invisible
 from etcdscope.model.records import replace
@@ -57,6 +58,16 @@ class Agent:
             " 127.0.0.1:2390.",
         ),
     ] = None
+    listen_cert: Annotated[
+        Path | None,
+        Parameter(
+            group=_WEB,
+            help="Certificate (PEM) with which to serve HTTPS. It is read again when it changes.",
+        ),
+    ] = None
+    listen_key: Annotated[
+        Path | None, Parameter(group=_WEB, help="The private key of --listen-cert.")
+    ] = None
     token: Annotated[
         str | None, Parameter(parse=False, help="The token, as an alternative to token-file.")
     ] = None
@@ -76,11 +87,26 @@ class Agent:
         Path | None,
         Parameter(
             group=_WEB,
-            help="File with a second token, which also allows clients to manage silences.",
+            help="File with a second token, which changes such as silences need. Default: one"
+            " that the agent generates in its data directory.",
         ),
     ] = None
     external_url: Annotated[ExternalUrl, Parameter(group=_WEB)] = None
-    data_dir: Annotated[Data, Parameter(group=_HISTORY)] = None
+    data_dir: Annotated[
+        Path | None,
+        Parameter(
+            group=_HISTORY,
+            help="Directory for the history, silences and undelivered notifications. Default:"
+            " ~/.local/state/etcdscope, or the StateDirectory of a systemd unit.",
+        ),
+    ] = None
+    history: Annotated[
+        bool | None,
+        Parameter(
+            group=_HISTORY,
+            help="Keep a history in the data directory. Default: true.",
+        ),
+    ] = None
     history_from: Annotated[
         str | None,
         Parameter(
@@ -198,10 +224,13 @@ def _with_options(settings: "Settings", agent: Agent, environ: Mapping[str, str]
     if write_token and write_token == token:
         raise SettingsError("--write-token-file: it must differ from the read-only token.")
     tokens = _secret("--agents-token-file", agent.agents_token_file, agent.agents_token)
+    data_dir = optional_path(agent.data_dir) or unit_state_directory(environ)
     return replace(
         settings,
-        data_dir=data_dir_of(agent, environ),
-        listen=agent.listen or settings.listen,
+        data_dir=data_dir,
+        history=_keeps_history(agent, data_dir),
+        listen=listen_of(agent),
+        listen_tls=_listen_tls(agent),
         token=token,
         write_token=write_token,
         external_url=external_url(agent),
@@ -212,9 +241,28 @@ def _with_options(settings: "Settings", agent: Agent, environ: Mapping[str, str]
     )
 
 
-def data_dir_of(agent: Agent, environ: Mapping[str, str]) -> Path | None:
-    state = environ.get("STATE_DIRECTORY", "").partition(":")[0]  # what systemd gives
-    return optional_path(agent.data_dir or state)
+def listen_of(agent: Agent) -> str:
+    return agent.listen or DEFAULT_LISTEN
+
+
+def _keeps_history(agent: Agent, chosen_dir: Path | None) -> bool:
+    if agent.agents:
+        return False
+    if agent.history is not None:
+        return agent.history
+    return not agent.history_from or chosen_dir is not None
+
+
+def _listen_tls(agent: Agent) -> tuple[Path, Path] | None:
+    if not (agent.listen_cert or agent.listen_key):
+        return None
+    if not (agent.listen_cert and agent.listen_key):
+        raise SettingsError("give both --listen-cert and --listen-key.")
+    from etcdscope.surfaces.web.certificate import ServerCertificate
+
+    files = expand_path(agent.listen_cert), expand_path(agent.listen_key)
+    ServerCertificate(*files)  # so that `config check` finds a wrong key too
+    return files
 
 
 def external_url(agent: Agent) -> str:

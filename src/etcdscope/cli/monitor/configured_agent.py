@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 from cyclopts import Parameter
 
-from etcdscope.cli.flags.agent_client import AGENT_GROUP, DEFAULT_AGENT, AgentFlags
+from etcdscope.cli.flags.agent_client import AGENT_GROUP, DEFAULT_LISTEN, AgentFlags
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_secret
 
@@ -38,12 +38,12 @@ class ConfiguredAgent(AgentFlags):
         if self.config is None:
             return super()._default_url()
         # Not ETCDSCOPE_AGENT: the file's tokens must not go to another agent.
-        if not (listen := self.options().listen):
-            return DEFAULT_AGENT
-        host, _, port = listen.rpartition(":")
+        options = self.options()
+        host, _, port = (options.listen or DEFAULT_LISTEN).rpartition(":")
         if not port.isdecimal() or int(port) == 0:
             raise SettingsError(f"{self.config}: listen has no fixed port; also give --agent URL.")
-        return f"{_LOOPBACK_FOR.get(host, host)}:{port}"
+        scheme = "https" if options.listen_cert else "http"
+        return f"{scheme}://{_LOOPBACK_FOR.get(host, host)}:{port}"
 
     def _default_token(self, *, write: bool) -> str:
         if self.config is None:

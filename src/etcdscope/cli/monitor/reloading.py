@@ -23,7 +23,10 @@ log = logging.getLogger(__name__)
 
 NEED_RESTART: Final = (
     "listen",
+    "listen_cert",
+    "listen_key",
     "data_dir",
+    "history",
     "history_from",
     "registry",
     "workers",
@@ -84,6 +87,7 @@ class SettingsLoader:
             self.cluster, self.agent, self.receivers, record=running.record, file=file
         )
         self._refuse_removed_token(settings)
+        settings = replace(settings, data_dir=running.data_dir)  # it may be the default one
         if running.prometheus:
             with file.locating():
                 source = replace(with_file(running.prometheus, file), direct=configured(file))

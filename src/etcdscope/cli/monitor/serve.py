@@ -2,6 +2,7 @@
 
 import logging
 import os
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from etcdscope.cli.configuration.discovery import fingerprint
@@ -20,7 +21,7 @@ from etcdscope.cli.monitor.agent_settings import (
     Agent,
     agent_options,
     agent_settings,
-    data_dir_of,
+    listen_of,
 )
 from etcdscope.cli.monitor.agents import workers_for
 from etcdscope.cli.monitor.watching import Record, several
@@ -50,6 +51,7 @@ def serve(
 
     The --config file is reloaded when it changes, and on SIGHUP.
     """
+    from etcdscope.app.data_directory import data_directory
     from etcdscope.app.live import serve as run_agent
     from etcdscope.app.reloading import ConfigReloader
     from etcdscope.cli.configuration.inventory import load_inventory
@@ -58,46 +60,50 @@ def serve(
 
     file = parse(cluster.config)
     chosen = agent_options(agent, file, os.environ)
-    inventory = load_inventory(data_dir_of(chosen, os.environ) if file.path else None)
-    seen = fingerprint(file.sources.values())
-    file = file.discovered(inventory.discovery)
-    inventory = inventory.updated(file)
-    settings, notices = agent_settings(cluster, agent, receivers, record=record, file=file)
-    settings = through(prometheus, cluster, settings, shard=chosen.shard, waits=True, file=file)
-    workers = workers_for(
-        chosen.workers, len(settings.clusters), output, growing=settings.discovers
-    )
-    settings = replace(inventory.identified(settings), workers=workers)
-    loader = SettingsLoader(
-        cluster, agent, receivers, file, settings, several(settings), inventory, seen
-    )
-    reloader = None
-    if file.path and expand_path(file.path).is_file():  # a pipe can be read only once
-        reloader = ConfigReloader(file.path, file.text, loader)
-        reloader.status.successful = not settings.problems
-    printer = printers(json=json, output=output, several=True)
+    with ExitStack() as stack:
+        directory = stack.enter_context(data_directory(chosen.data_dir, listen_of(chosen)))
+        inventory = load_inventory(directory.path if file.path else None)
+        seen = fingerprint(file.sources.values())
+        file = file.discovered(inventory.discovery)
+        inventory = inventory.updated(file)
+        settings, notices = agent_settings(cluster, agent, receivers, record=record, file=file)
+        settings = replace(settings, data_dir=directory.path)
+        settings = through(prometheus, cluster, settings, shard=chosen.shard, waits=True, file=file)
+        workers = workers_for(
+            chosen.workers, len(settings.clusters), output, growing=settings.discovers
+        )
+        settings = replace(inventory.identified(settings), workers=workers)
+        loader = SettingsLoader(
+            cluster, agent, receivers, file, settings, several(settings), inventory, seen
+        )
+        reloader = None
+        if file.path and expand_path(file.path).is_file():  # a pipe can be read only once
+            reloader = ConfigReloader(file.path, file.text, loader)
+            reloader.status.successful = not settings.problems
+        printer = printers(json=json, output=output, several=True)
 
-    def printed(name: str) -> "Publish":
-        return printer(name if loader.had_several or name != settings.name else "")
+        def printed(name: str) -> "Publish":
+            return printer(name if loader.had_several or name != settings.name else "")
 
-    use_all_descriptors()
-    with nonblocking_output(_unread, _behind):
+        def ready(_: object) -> None:
+            directory.listening()
+            if settings.history_dir:
+                log.info("keeping the history in %s", settings.history_dir)
+
+        use_all_descriptors()
+        stack.enter_context(nonblocking_output(_unread, _behind))
         output.open_log("info")
         notice(*notices)
-        if settings.data_dir is None and not settings.agents:
-            notice(_without_data_dir(notifies=bool(settings.receivers)))
-        run(run_agent(settings, printed, reloader=reloader), terminated=0)
+        if directory.problem and not settings.agents:
+            log.log(
+                logging.ERROR if settings.history else logging.WARNING,
+                "there is no data directory (%s), so a restart loses silences and undelivered"
+                " notifications. Give --data-dir%s.",
+                directory.problem,
+                ", or --no-history to run without a history" if settings.history else "",
+            )
+        run(run_agent(settings, printed, ready, reloader), terminated=0)
     return 0
-
-
-def _without_data_dir(*, notifies: bool) -> str:
-    lost = "without --data-dir a restart loses the history and undelivered notifications."
-    if not notifies:
-        return lost
-    return (
-        f"warning: {lost} The agent then repeats the message about a fault that goes on, and never"
-        " sends the end of one that is over."
-    )
 
 
 def _unread() -> None:

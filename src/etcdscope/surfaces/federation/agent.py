@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -12,9 +13,11 @@ import msgspec
 from yarl import URL
 
 from etcdscope.etcd.failures import to_etcd_error
+from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import size
 from etcdscope.surfaces.federation.parsing import MeteredConnector
 from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.generated_token import CHALLENGE_HEADER, find_token
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -38,13 +41,17 @@ class RemoteAgentError(Exception):
     """The agent cannot be used. The message is the end of a sentence that begins with its name."""
 
 
+class NoAgentRefusal(Refusal):
+    """Nothing accepts connections at the agent's address."""
+
+
 @dataclass(frozen=True, slots=True)
 class AgentAddress:
     """Where an agent responds.
 
     ``name``: host:port. ``socket``: path, of an agent on this machine. ``clusters``: the names of
     its clusters, if they are known. ``absent``: what is reported instead of the reason while it
-    does not respond.
+    does not respond. ``finds_token``: use the agent's generated token, if this user can read it.
     """
 
     name: str
@@ -54,6 +61,7 @@ class AgentAddress:
     clusters: tuple[str, ...] = ()
     absent: str = ""
     option: str = "--agents-token-file"  # where the token is from, for error messages
+    finds_token: bool = False
 
 
 class RemoteAgent:
@@ -126,21 +134,28 @@ class RemoteAgent:
                 return msgspec.json.decode(text, type=shape)
             reason = msgspec.json.decode(text, type=dict[str, str]).get("error", answer.reason)
         except (*MALFORMED, RemoteAgentError, aiohttp.ClientError, OSError) as error:
-            raise Refusal(503, f"Cannot use the agent: {self.reason(error)}.") from None
+            kind = NoAgentRefusal if isinstance(error, aiohttp.ClientConnectorError) else Refusal
+            raise kind(503, f"Cannot use the agent: {self.reason(error)}.") from None
         raise Refusal(answer.status, str(reason))
 
     async def request(
         self, verb: str, path: str, headers: Mapping[str, str] | None = None, body: bytes = b""
     ) -> aiohttp.ClientResponse:
         """Send a request. ``path``: with its query. Errors: ``RemoteAgentError``, ``OSError``."""
-        token = self.address.token
+        url, sent = URL(self.address.url + path, encoded=True), dict(headers or {})
+        if token := self.address.token:
+            sent["Authorization"] = f"Bearer {token}"
+        if self.address.finds_token:
+            sent[CHALLENGE_HEADER] = secrets.token_hex(16)
         answer = await self._opened().request(
-            verb,
-            URL(self.address.url + path, encoded=True),
-            data=body or None,
-            headers={**(headers or {}), **({"Authorization": f"Bearer {token}"} if token else {})},
-            allow_redirects=False,
+            verb, url, data=body or None, headers=sent, allow_redirects=False
         )
+        if self.address.finds_token and (
+            found := find_token(answer.headers, sent[CHALLENGE_HEADER], url.port or 0)
+        ):
+            answer.release()
+            self.address = replace(self.address, token=found, finds_token=False)
+            return await self.request(verb, path, headers, body)
         if answer.status == HTTPStatus.UNAUTHORIZED:
             answer.release()
             raise RemoteAgentError(f"rejects the token from {self.address.option}")
@@ -152,7 +167,11 @@ class RemoteAgent:
             error = RemoteAgentError("does not respond like etcdscope")
         if isinstance(error, RemoteAgentError):
             return f"{self.address.name} {error}"
-        return to_etcd_error(error, self.address.name).detail.partition(";")[0].rstrip(".")
+        reason = to_etcd_error(error, self.address.name).detail.partition(";")[0].rstrip(".")
+        is_plain = self.address.url.startswith("http:") and not self.address.socket
+        if is_plain and isinstance(error, aiohttp.ServerDisconnectedError):
+            return f"{reason}; if it serves TLS, its URL must begin with https://"
+        return reason
 
     async def close(self) -> None:
         if self._session:

@@ -115,7 +115,7 @@ def _routes(
         else:
             handler = own.get(route.path, route).handler()
         yield web.route(route.method, BASE + route.pattern, handler)
-    yield web.post(f"{BASE}/clusters/{{cluster}}/logs/{{member}}", _forward(all_))
+    yield web.post(f"{BASE}/clusters/{{cluster}}/logs/{{member}}", _forward(all_, writes=True))
 
 
 def _healthz(all_: Federation) -> Handler:

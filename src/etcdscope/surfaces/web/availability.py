@@ -20,7 +20,9 @@ from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.routes import Call, Presenters, Route, find_cluster
 
-NO_HISTORY: Final = "The agent keeps no record of availability. Start it with --data-dir."
+NO_HISTORY: Final = (
+    "The agent keeps no record of availability. It runs without a history of its own."
+)
 # The time since a more recent evaluation is not a gap: the next one will cover it.
 _DUE_SECONDS: Final = 60.0
 _MONTH: Final = re.compile(r"2[0-9]{3}-(?:0[1-9]|1[0-2])")

@@ -7,14 +7,18 @@ of connections blocks neither ``/healthz`` nor the page; an older one is closed 
 import asyncio
 import resource
 import socket
+import ssl
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
+from weakref import WeakKeyDictionary
 
 MAX_CONNECTIONS: Final = 512
+# asyncio gives each TLS connection a buffer of 256 KiB.
+MAX_TLS_CONNECTIONS: Final = 128
 # A connection without an allowed request ends after this time, whatever it sends or reads.
 UNAUTHORIZED_TIMEOUT_SECONDS: Final = 30.0
 # An idle connection of a client ends after this time. Proxies keep theirs for 60 s and expect that
@@ -28,9 +32,10 @@ ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 Address = tuple[str, int]
 
 
-def connection_limit() -> int:
+def connection_limit(*, tls: bool = False) -> int:
     """Return how many connections there may be: half of the descriptors are for our own polls."""
-    return min(MAX_CONNECTIONS, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2)
+    most = MAX_TLS_CONNECTIONS if tls else MAX_CONNECTIONS
+    return min(most, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2)
 
 
 @dataclass(slots=True)
@@ -44,15 +49,21 @@ class Connections:
     """Accepts connections for an HTTP server.
 
     At the ``limit``, one is closed: of those without an allowed request if there are any,
-    and the oldest one of the address that has the most.
+    and the oldest one of the address that has the most. ``tls``: returns the context for a new
+    connection, which counts towards the limit before its handshake.
     """
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, tls: Callable[[], ssl.SSLContext] | None = None) -> None:
         self._limit = limit
+        self._tls = tls
         self._peers: dict[asyncio.Transport, _Peer] = {}
+        self._below_tls = WeakKeyDictionary[asyncio.BaseTransport, asyncio.Transport]()
+        self._handshakes: set[asyncio.Task[None]] = set()
 
     def allow(self, transport: asyncio.BaseTransport | None) -> None:
         """Remember that a request on this connection was allowed."""
+        if transport and self._tls:
+            transport = self._below_tls.get(transport)
         if isinstance(transport, asyncio.Transport) and (peer := self._peers.get(transport)):
             peer.allowed = True
 
@@ -81,8 +92,9 @@ class Connections:
             yield (host, 0) if local else server.sockets[0].getsockname()[:2]
         finally:
             server.close()
-            sweeping.cancel()
-            await asyncio.wait([sweeping])
+            for task in (tasks := [sweeping, *self._handshakes]):
+                task.cancel()
+            await asyncio.wait(tasks)
 
     async def _sweep(self) -> None:
         """Close connections that send no allowed request, until cancelled."""
@@ -107,8 +119,22 @@ class Connections:
             timeout_ms = round(SEND_TIMEOUT_SECONDS * 1000)
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, timeout_ms)
         protocol = protocol_factory()
-        transport.set_protocol(protocol)
-        protocol.connection_made(transport)
+        if self._tls:
+            handshake = asyncio.create_task(self._start_tls(transport, protocol, self._tls()))
+            self._handshakes.add(handshake)
+            handshake.add_done_callback(self._handshakes.discard)
+        else:
+            transport.set_protocol(protocol)
+            protocol.connection_made(transport)
+
+    async def _start_tls(
+        self, transport: asyncio.Transport, protocol: asyncio.BaseProtocol, context: ssl.SSLContext
+    ) -> None:
+        loop = asyncio.get_running_loop()
+        with suppress(OSError):  # the client has left, rejects the certificate, or speaks no TLS
+            if secure := await loop.start_tls(transport, protocol, context, server_side=True):
+                self._below_tls[secure] = transport
+                protocol.connection_made(secure)
 
     def _evict_one(self) -> None:
         unauthorized = {t: p for t, p in self._peers.items() if not p.allowed}

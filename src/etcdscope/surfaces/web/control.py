@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from etcdscope.sinks.outbox import Outbox
+from etcdscope.surfaces.web.certificate import ServerCertificate
+from etcdscope.surfaces.web.generated_token import GeneratedToken
 
 # Takes the read token and the write token.
 UseTokens = Callable[[str, str], None]
@@ -22,13 +24,16 @@ class ReloadStatus:
 class AgentControl:
     """``outbox``: has the silences, if this process notifies. ``reload``: if it has a file.
 
-    ``follow_tokens``: registers a function that gets the tokens of each reload.
+    ``follow_tokens``: registers a function that gets the tokens of each reload. ``generated``: the
+    write token while none is configured. ``certificate``: if the agent serves TLS.
     """
 
     write_token: str = field(default="", repr=False)
     outbox: Outbox | None = None
     reload: ReloadStatus | None = None
     follow_tokens: Callable[[UseTokens], None] | None = None
+    generated: GeneratedToken | None = None
+    certificate: ServerCertificate | None = None
 
     def metrics(self) -> str:
         """Return gauges in a form that is valid both as Prometheus text and as OpenMetrics."""

@@ -264,7 +264,7 @@ def _log_upload(path_names: Sequence[str]) -> dict[str, Any]:
                 },
             },
             "401": _failure("The token is missing or wrong."),
-            "403": _failure("Without a token, `Host` must be a loopback address."),
+            "403": _failure("The client has no write access."),
             "409": _failure("The agent reads this log from another source, or has too many logs."),
             **_body_errors("application/x-ndjson"),
         },

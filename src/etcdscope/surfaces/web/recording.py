@@ -30,7 +30,9 @@ def route(
         cluster = find_cluster(presenters, call.names["cluster"]).watched
         history = histories[cluster.key]
         if not isinstance(cluster.archive, Archive):
-            raise Refusal(404, "The agent stores no observations. Start it with --data-dir.")
+            raise Refusal(
+                404, "The agent stores no observations. It runs without a history of its own."
+            )
         if (incident := await history.incident(call.names["incident"])) is None:
             raise Refusal(404, "Unknown incident. GET …/incidents lists all.")
         period = incident_period(incident, await history.events_of(incident), now())

@@ -13,7 +13,7 @@ from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.history import DAY, SpanQuery
 from etcdscope.surfaces.web.routes import Call, Presenters, Route, find_cluster
 
-_NO_HISTORY = "The agent has no history for a report. Start it with --data-dir."
+_NO_HISTORY = "The agent has no history of its own for a report."
 
 
 class ReportQuery(SpanQuery, frozen=True, forbid_unknown_fields=True):

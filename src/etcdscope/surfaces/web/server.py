@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
+from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from aiohttp import web
@@ -29,7 +30,14 @@ from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.receivers import LocalReceivers
 from etcdscope.surfaces.web.routes import BASE, Presenters, only_cluster
 from etcdscope.surfaces.web.silences import LocalSilences
-from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, has_bearer_token
+from etcdscope.surfaces.web.write_access import (
+    JSON_MEDIA_TYPES,
+    TOKENS,
+    AgentTokens,
+    directions_to_token,
+    has_bearer_token,
+    require_write_access,
+)
 
 # /healthz fails if the last evaluation is older; a steady cluster has one with each scrape.
 STALE_SECONDS: Final = 2 * STEADY_SCRAPE_SECONDS
@@ -38,8 +46,6 @@ MAX_BODY_BYTES: Final = 1024 * 1024
 # A request with log lines must be complete within this time; so many may arrive at once.
 BODY_TIMEOUT_SECONDS: Final = 30.0
 MAX_CONCURRENT_UPLOADS: Final = 32
-# Pages of other origins cannot send these types without a CORS preflight, which fails.
-_LOG_MEDIA_TYPES: Final = frozenset({"application/x-ndjson", "application/json"})
 
 
 # (cluster key, events of one evaluation)
@@ -128,10 +134,11 @@ async def serving_routes(
     ListenError.
     """
     host, port = listen_address(listen, token)
-    connections = Connections(connection_limit())
+    tls = control.certificate.context if control.certificate else None
+    connections = Connections(connection_limit(tls=bool(tls)), tls)
     guard = _guard(connections.allow)
     app = web.Application(middlewares=[guard], client_max_size=MAX_BODY_BYTES)
-    app[TOKENS] = AgentTokens(token, control.write_token)
+    app[TOKENS] = AgentTokens(token, control.write_token, control.generated)
     if control.follow_tokens:
         control.follow_tokens(partial(_use_tokens, app[TOKENS], connections))
     app.on_response_prepare.append(_add_headers)
@@ -143,14 +150,14 @@ async def serving_routes(
             reason = (failure.strerror or str(failure)).rpartition(": ")[2].lower()
             raise ListenError(f"Cannot listen on {listen}: {reason}.") from failure
         await stack.enter_async_context(hub.running())
-        url = listen if listen.startswith("unix:") else _url(*address)
+        url = listen if listen.startswith("unix:") else _url(*address, tls=bool(tls))
         if ready:
             ready(Served(url, hub.caption))
         yield url
 
 
 def _use_tokens(tokens: AgentTokens, connections: Connections, read: str, write: str) -> None:
-    if tokens != AgentTokens(read, write):
+    if (tokens.read, tokens.write) != (read, write):
         tokens.read, tokens.write = read, write
         connections.close_allowed()  # an event stream is authorized only when it starts
 
@@ -221,8 +228,8 @@ def _address(listen: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
-def _url(host: str, port: int) -> str:
-    return f"http://{host_port(host, port)}"
+def _url(host: str, port: int, *, tls: bool) -> str:
+    return f"{'https' if tls else 'http'}://{host_port(host, port)}"
 
 
 def _guard(allow: Callable[[asyncio.BaseTransport | None], None]) -> Middleware:
@@ -252,7 +259,9 @@ _STATUS_MESSAGES: Final = {
 }
 
 
-async def _add_headers(_: web.Request, response: web.StreamResponse) -> None:
+async def _add_headers(request: web.Request, response: web.StreamResponse) -> None:
+    if response.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+        response.headers.update(directions_to_token(request))
     for name, value in {**DEFAULT_HEADERS, **SECURITY_HEADERS}.items():
         response.headers.setdefault(name, value)
 
@@ -267,7 +276,7 @@ def _denied(request: web.Request, token: str) -> web.Response | None:
         return error(403, f"{reason} Use 127.0.0.1, or start the agent with a token.")
     if _is_public(request.path):
         return None
-    if has_bearer_token(request, token) or has_bearer_token(request, request.app[TOKENS].write):
+    if any(has_bearer_token(request, one) for one in (token, request.app[TOKENS].for_changes)):
         return None
     response = error(401, "Missing or wrong token. Send it as 'Authorization: Bearer …'.")
     response.headers["WWW-Authenticate"] = "Bearer"
@@ -331,12 +340,13 @@ def _logs(presenters: Presenters) -> Handler:
 
     async def logs(request: web.Request) -> web.Response:
         """Accept lines of a member's log; without a cluster key, of the only cluster."""
-        if request.content_type not in _LOG_MEDIA_TYPES:
+        if request.content_type not in JSON_MEDIA_TYPES:
             return error(415, "Use Content-Type: application/x-ndjson.")
         only = only_cluster(presenters)
         presenter = presenters.get(request.match_info.get("cluster", only))
         take = presenter.watched.take if presenter else None
         try:
+            require_write_access(request)  # log lines open incidents
             taken = take(request.match_info["member"], await body(request)) if take else None
         except Refusal as refusal:
             return error(refusal.status, str(refusal))

@@ -1,23 +1,31 @@
 """Access control for requests that change the agent's state, such as a new silence."""
 
 import hmac
+import shlex
 from dataclasses import dataclass, field
 from typing import Final
 
 from aiohttp import web
 
-from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.addresses import is_loopback
 from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.generated_token import CHALLENGE_HEADER, GeneratedToken
 
-_PROXY_HEADERS: Final = ("Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP")
+# Pages of other origins cannot send these types without a CORS preflight, which fails.
+JSON_MEDIA_TYPES: Final = frozenset({"application/x-ndjson", "application/json"})
 
 
 @dataclass(slots=True)
 class AgentTokens:
-    """The token that may only read, and the one that may also write. Either may be empty."""
+    """The configured tokens, which may be empty. ``generated``: used without a write token."""
 
     read: str = field(default="", repr=False)
     write: str = field(default="", repr=False)
+    generated: GeneratedToken | None = None
+
+    @property
+    def for_changes(self) -> str:
+        return self.write or (self.generated.value if self.generated else "")
 
 
 TOKENS: Final = web.AppKey("tokens", AgentTokens)
@@ -32,25 +40,34 @@ def has_bearer_token(request: web.Request, token: str) -> bool:
 
 
 def require_write_access(request: web.Request) -> None:
-    """Errors: ``Refusal``, unless the client may change the agent's state.
-
-    An agent without any token listens only on loopback, and trusts direct clients there.
-    """
+    """Errors: ``Refusal``, unless the request has the write token."""
     tokens = request.app[TOKENS]
-    if tokens.write:
-        if not has_bearer_token(request, tokens.write):
-            raise Refusal(403, "This request needs the write token (serve --write-token-file).")
-    elif tokens.read or any(name in request.headers for name in _PROXY_HEADERS):
-        raise Refusal(403, "This agent is read-only. Start it with --write-token-file FILE.")
-    elif _from_another_site(request):
-        raise Refusal(403, "Requests from other web sites cannot change this agent.")
-    # A page of another site cannot send this type without a CORS preflight, which fails.
-    if request.method == "POST" and request.content_type != "application/json":
+    if not has_bearer_token(request, tokens.for_changes):
+        raise Refusal(403, _how_to_get_token(tokens))
+    # A proxy may add the token to whatever a browser sends.
+    if request.method == "POST" and request.content_type not in JSON_MEDIA_TYPES:
         raise Refusal(415, "Use Content-Type: application/json.")
 
 
-def _from_another_site(request: web.Request) -> bool:
-    origin = request.headers.get("Origin")
-    if origin is not None and split_url(origin).netloc != request.host:
-        return True
-    return request.headers.get("Sec-Fetch-Site", "same-origin") != "same-origin"
+def _how_to_get_token(tokens: AgentTokens) -> str:
+    if tokens.write:
+        return (
+            "This change needs the write token, which the agent got from --write-token-file, its"
+            " configuration or ETCDSCOPE_WRITE_TOKEN."
+        )
+    if tokens.generated:
+        return (
+            "This change needs the write token. To get it, run this on the agent's host or in its"
+            f" container, as its user or as root: cat {shlex.quote(str(tokens.generated.path))}"
+        )
+    return "This agent is read-only. Start it with --write-token-file FILE."
+
+
+def directions_to_token(request: web.Request) -> dict[str, str]:
+    """Return the headers with which a command on the agent's host finds the generated token."""
+    tokens, challenge = request.app[TOKENS], request.headers.get(CHALLENGE_HEADER)
+    own = request.get_extra_info("sockname")
+    if tokens.write or not (tokens.generated and challenge and isinstance(own, tuple)):
+        return {}
+    is_local = request.remote == own[0] or is_loopback(request.remote or "?")
+    return tokens.generated.headers(challenge, own[1]) if is_local else {}

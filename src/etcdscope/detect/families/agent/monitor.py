@@ -161,15 +161,23 @@ def sink_failing(window: Window, limits: Limits) -> Iterator[Finding]:
     limits={"warning": 10.0},
     closes_after=1.0,
     impact="The history has a gap. Detection and alerts still work.",
-    runbook=(Step("Check whether the disk of the data directory is full.", "df -h; df -i"),),
+    runbook=(
+        Step("Check whether the disk of the data directory is full.", "df -h; df -i"),
+        Step(
+            "If the agent's log says that it has no data directory or no history, restart it with a"
+            " writable --data-dir. To run without a history, start it with --no-history."
+        ),
+    ),
 )
 def store_failing(window: Window, limits: Limits) -> Iterator[Finding]:
     """etcdscope cannot write its history.
 
     Signal:  seconds since the last successful write while data waits.
     Source:  etcdscope's own store.
-    Means:   The disk is full or read-only. etcdscope counts what it could not store.
-    Next:    Free up space on the disk; etcdscope then continues by itself.
+    Means:   The disk is full or read-only, or the agent has no home directory. etcdscope counts
+             what it could not store.
+    Next:    Free up space on the disk. etcdscope then continues by itself, unless it could not
+             open the history at its start.
     """
     seconds = window.number("", STORE_FAILING)
     if seconds is not None and (severity := limits.severity_for(seconds)):

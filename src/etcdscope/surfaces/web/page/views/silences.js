@@ -40,7 +40,7 @@ export function View({ query }) {
     ${data && html`<section aria-label="Active and pending"><h2>Active and pending</h2>
       ${!current.length && html`<p class="faint">No silences.</p>`}
       <ul>${current.map((one) => html`<${Row} key=${one.id} silence=${one} onExpire=${() => change(expireSilence, one.id)} />`)}</ul>
-      ${!data.durable && html`<p class="faint">Without <code>--data-dir</code>, a restart of the agent loses its silences.</p>`}
+      ${!data.durable && html`<p class="faint">The agent cannot write a data directory, so a restart loses its silences.</p>`}
     </section>`}
     ${expired?.length > 0 && html`<section aria-label="Expired"><h2>Expired</h2><ul>${expired.map((one) => html`<${Row} key=${one.id} silence=${one} />`)}</ul></section>`}
   </div>`;

@@ -1,0 +1,158 @@
+"""The agent's data directory without --data-dir, and how other commands find it.
+
+The port tells the agents of one user apart, since it stays the same across restarts.
+"""
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from itertools import count, takewhile
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.inputs.errors import NoHomeError, SettingsError, reason_of
+from etcdscope.inputs.paths import expand_path, state_directory, unit_state_directory
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.store.database import FILE as HISTORY_FILE
+
+DEFAULT_PORT: Final = "2390"
+# The StateDirectory of the systemd unit, which root can read too.
+SERVICE_DIRECTORY: Final = Path("/var/lib/etcdscope")
+# It has the --listen address of the last agent, and is locked while one runs.
+_CLAIM_FILE: Final = "listen"
+
+
+class DataDirectory(Struct, frozen=True):
+    """``problem``: why there is none. ``listening``: call it once the agent listens."""
+
+    path: Path | None
+    problem: str = ""
+    listening: Callable[[], None] = lambda: None
+
+
+class _StoredHistory(Struct, frozen=True):
+    directory: Path
+    port: str
+    is_running: bool
+
+
+@contextmanager
+def data_directory(given: Path | None, listen: str) -> Iterator[DataDirectory]:
+    """Yield the given directory, or else reserve the default one for the agent at this address.
+
+    An agent without one still monitors. Errors: ``SettingsError`` if that agent already runs.
+    """
+    with ExitStack() as stack:
+        try:
+            directory = DataDirectory(expand_path(given)) if given else _claim(listen, stack)
+        except NoHomeError as error:
+            directory = DataDirectory(None, str(error))
+        except OSError as error:
+            # The store refuses a directory that the user has chosen, and says what to change.
+            chosen = unit_state_directory()
+            problem = "" if chosen else f"{error.filename}: {reason_of(error)}"
+            directory = DataDirectory(chosen, problem)
+        yield directory
+
+
+def _claim(listen: str, stack: ExitStack) -> DataDirectory:
+    port = _port_of(listen)
+    existing = takewhile(Path.is_dir, _directories(port))
+    own = [one for one in existing if port != "0" and _address(one) == listen]
+    for directory in own or _directories(port):
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        claim = stack.enter_context((directory / _CLAIM_FILE).open("ab")).fileno()
+        if _lock(claim, os.F_TLOCK):
+            return DataDirectory(directory, listening=partial(_record, claim, listen))
+    raise SettingsError(
+        f"another agent already runs with the data directory {directory}: stop it, or give this one"
+        + (
+            " another --data-dir."
+            if unit_state_directory()
+            else f" another --listen than {listen}."
+        )
+    )
+
+
+def _stored_histories() -> list[_StoredHistory]:
+    """Return the histories in the default directories that this user can read."""
+    directories = [SERVICE_DIRECTORY]
+    with suppress(OSError, NoHomeError):
+        state = state_directory()
+        directories = [state, *sorted(state.glob("port-*")), SERVICE_DIRECTORY]
+    return [
+        _StoredHistory(one, _port_of(_address(one)) or DEFAULT_PORT, _is_claimed(one))
+        for one in dict.fromkeys(directories)
+        if os.access(one / HISTORY_FILE, os.R_OK)
+    ]
+
+
+def running_history(listen: str) -> Path | None:
+    """Return the default directory of the agent that runs at this address's port, if any."""
+    found = [one for one in _stored_histories() if one.is_running and one.port == _port_of(listen)]
+    return found[0].directory if len(found) == 1 else None
+
+
+def default_history(listen: str | None = None) -> Path | None:
+    """Return the directory of the agent with this address's port, or else of the only agent.
+
+    A running agent comes first, and of several the one on the default port. Errors:
+    ``SettingsError`` if that leaves several.
+    """
+    found = [one for one in _stored_histories() if not listen or one.port == _port_of(listen)]
+    running = [one for one in found if one.is_running]
+    found = [one for one in running if one.port == DEFAULT_PORT] or running or found
+    if len(found) > 1:
+        directories = join_with_and(str(one.directory) for one in found)
+        raise SettingsError(f"there are histories in {directories}: choose one with --data-dir.")
+    return found[0].directory if found else None
+
+
+def _port_of(listen: str) -> str:
+    port = listen.rpartition(":")[2]
+    return port if port.isdecimal() else ""
+
+
+def _directories(port: str) -> Iterator[Path]:
+    """Yield the directories for a port. Agents can share one if their hosts differ."""
+    yield state_directory() if port == DEFAULT_PORT or unit_state_directory() else _named(port)
+    if not unit_state_directory():
+        yield from (_named(f"{port}.{number}") for number in count(2))
+
+
+def _named(port: str) -> Path:
+    return state_directory() / f"port-{port}"
+
+
+def _address(directory: Path) -> str:
+    try:
+        return (directory / _CLAIM_FILE).read_text("utf-8", "replace").strip()
+    except OSError:
+        return ""
+
+
+def _record(descriptor: int, listen: str) -> None:
+    with suppress(OSError):  # the disk may be full
+        os.ftruncate(descriptor, 0)
+        os.pwrite(descriptor, f"{listen}\n".encode(), 0)
+
+
+def _is_claimed(directory: Path) -> bool:
+    try:
+        with (directory / _CLAIM_FILE).open("rb") as claim:
+            return not _lock(claim.fileno(), os.F_TEST)
+    except OSError:
+        return False
+
+
+def _lock(descriptor: int, command: int) -> bool:
+    """Take or test the lock, and return whether it was free. Unlike flock, lockf can test."""
+    os.lseek(descriptor, 0, os.SEEK_SET)
+    try:
+        os.lockf(descriptor, command, 0)
+    except (BlockingIOError, PermissionError):
+        return False
+    return True
