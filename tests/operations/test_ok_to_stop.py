@@ -118,8 +118,8 @@ def test_a_yes_lists_what_was_not_checked():
     assert may_stop(sighted, sighted.members[1]).plan.warnings == ()
     assert may_stop(blind, blind.members[1]).plan.warnings == (
         (
-            "Could not check whether the members' data is equal, the files of m2 (that needs root on"
-            " its host) and the peer certificate of m2."
+            "Could not check whether the members' data is equal, the files of m2 (that needs root"
+            " on its host) and the peer certificate of m2."
         ),
     )
 
