@@ -158,6 +158,7 @@ class SimMember:
     index_committed: float = 0.0
     match: dict[str, float] = field(default_factory=dict)  # on a leader: each peer's index
     last_index: float = 0.0
+    revision_bump: float = 0.0  # what a restore has added to the revision
     heard_leader: float = 0.0
     heard_quorum: float = 0.0
     alarms: tuple[tuple[str, str], ...] = ()

@@ -26,7 +26,7 @@ DEFAULTS = {
 
 
 def header(m: SimMember) -> ResponseHeader:
-    revision = int(m.index_committed) - ENTRIES_WITHOUT_REVISION
+    revision = int(m.index_committed + m.revision_bump) - ENTRIES_WITHOUT_REVISION
     return ResponseHeader(CLUSTER_ID, m.id, revision, m.term)
 
 

@@ -248,6 +248,7 @@ def _promoted(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
 def _restored(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     """Replace its data with an older copy, while it is down."""
     m.index_committed = m.last_index = amount(event.settings["to"])
+    m.revision_bump = amount(event.settings.get("bump", "0"))
     m.match, m.term = {}, 1
 
 

@@ -39,7 +39,7 @@ Situation = Literal["the cluster serves", "it leads", "it follows"]
 
 
 class Advice(Struct, frozen=True):
-    """The whole impact, also on Kubernetes, and the runbook for one kind of subject."""
+    """The whole impact, also on Kubernetes, and the runbook for one kind of finding."""
 
     impact: str
     runbook: tuple[Step, ...]
@@ -68,6 +68,7 @@ class Detector(Struct, frozen=True):
     ``impact``: what is true in every state of the cluster. ``etcd_impact``: the same without its
         part about Kubernetes, if it has one. ``impact_if``: what holds only in one situation.
     ``advice_by_subject``: replaces the impact and the runbook, by the kind of a finding's subject.
+    ``advice_by_variant``: the same by a finding's variant, for those that do less harm.
     ``runbook_variants``: for the findings for which the usual steps cannot work.
     """
 
@@ -92,16 +93,23 @@ class Detector(Struct, frozen=True):
     etcd_impact: str = ""
     impact_if: Mapping[Situation, str] = field(default_factory=dict)
     advice_by_subject: Mapping[str, Advice] = field(default_factory=dict)
+    advice_by_variant: Mapping[str, Advice] = field(default_factory=dict)
     depends_on: tuple[SourceName, ...] = ()
     vital_sign: VitalName | None = None
     runbook_variants: Mapping[str, tuple[Step, ...]] = field(default_factory=dict)
 
-    def about(self, subject: Subject) -> "Detector":
-        """Return the detector with the impact and the runbook that apply to this subject."""
-        if (own := self.advice_by_subject.get(subject.kind)) is None:
+    def about(self, subject: Subject, variant: str = "") -> "Detector":
+        """Return the detector with the impact and the runbook that apply to such a finding."""
+        own = self.advice_by_variant.get(variant) or self.advice_by_subject.get(subject.kind)
+        if own is None:
             return self
         general = replace(self, etcd_impact="", kubernetes="", impact_if={})
         return replace(general, impact=own.impact, runbook=own.runbook)
+
+    @property
+    def all_runbooks(self) -> tuple[tuple[Step, ...], ...]:
+        advice = (*self.advice_by_subject.values(), *self.advice_by_variant.values())
+        return (self.runbook, *self.runbook_variants.values(), *(one.runbook for one in advice))
 
     def hysteresis_limits(self, limits: Limits | None) -> Limits:
         """Return the thresholds below which an existing finding ends."""
@@ -174,6 +182,7 @@ class DetectorOptions(TypedDict, total=False):
     etcd_impact: str
     impact_if: Mapping[Situation, str]
     advice_by_subject: Mapping[str, Advice]
+    advice_by_variant: Mapping[str, Advice]
     runbook_variants: Mapping[str, tuple[Step, ...]]
 
 

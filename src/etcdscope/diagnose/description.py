@@ -71,7 +71,7 @@ def describe_incident(
 ) -> Incident:
     """Return the incident with title, evidence, effects, alternatives, impact and runbook."""
     root = group.root.finding
-    detector = detector_of(group.root, catalog).about(root.subject)
+    detector = detector_of(group.root, catalog).about(root.subject, root.variant)
     values = subject_values(root.subject, context.blanks)
     values.update(evidence_values(root.evidence))
     if root.shortage:
@@ -89,7 +89,7 @@ def describe_incident(
         evidence=(*root.evidence, *ranking.against),
         effects=effects,
         ruled_out=root.ruled_out,
-        next_test=root.next_test or (str(test) if test else ""),
+        next_test=_next_test(root, values, context) or (str(test) if test else ""),
         alternatives=ranking.alternatives,
         test=test,
         risk=context.risks(detector, root, effects),
@@ -117,6 +117,11 @@ def measured(incident: Incident, context: Context) -> Incident:
 def _command(written: str, values: Values, context: Context) -> str:
     """Return a single command as a runbook would have it."""
     return context.render((Step("", written),), values)[-1].run if written else ""
+
+
+def _next_test(root: Finding, values: Values, context: Context) -> str:
+    is_command = root.next_test.startswith("etcdscope ")
+    return _command(root.next_test, values, context) if is_command else root.next_test
 
 
 def _verification(detector: Detector) -> tuple[Step, ...]:

@@ -13,6 +13,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.consensus.quorum import quorum_lost
 from etcdscope.diagnose.causes import (
     ONE_INCIDENT_PER_CLUSTER,
+    PAST_EVENTS,
     SYMPTOMS,
     Explanation,
     explanations_for,
@@ -230,13 +231,14 @@ def _root(
     reported: Collection[Key],
 ) -> Track:
     """Follow the chain of causes from a track, and return the one that nothing else explains."""
-    seen = {track.finding.key}
+    seen, first = {track.finding.key}, track
     while True:
         causes = [
             cause
             for key, cause in tracks.items()
             if key not in seen
             and explains(cause, track, now)
+            and not _outlasts_harmless_event(first, cause)
             and not (
                 track.finding.key in reported and _is_unconfirmed_alternative(cause, track, catalog)
             )
@@ -255,6 +257,12 @@ def _root(
             ),
         )
         seen.add(track.finding.key)
+
+
+def _outlasts_harmless_event(effect: Track, cause: Track) -> bool:
+    """The note about a past event, such as a correct restore, explains no problem after it."""
+    is_note = cause.finding.detector in PAST_EVENTS and cause.finding.severity is Severity.INFO
+    return is_note and effect.finding.severity > Severity.INFO and effect.last >= cause.since
 
 
 def _is_unconfirmed_alternative(

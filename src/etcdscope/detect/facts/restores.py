@@ -19,6 +19,15 @@ def recent_change(window: Window, what: str) -> IdentityChange | None:
     return None
 
 
+def was_bumped_since(window: Window, fall: IdentityChange) -> bool:
+    """Return whether a later restore has raised the revision to at least its former value.
+
+    Writes cannot have done that if there are more new revisions than raft entries.
+    """
+    revision, entries = window.persisted.revision.value, window.persisted.index.value
+    return revision >= float(fall.before) and revision - float(fall.after) > entries > 0
+
+
 def emptied(window: Window) -> IdentityChange | None:
     """Return the latest fall of the revision, if next to nothing was left."""
     change = recent_change(window, "revision")

@@ -4,16 +4,15 @@ For example, whoever rebuilds a cluster after a lost quorum stops its last membe
 of one, and adds learners. Each of these would be a fault at any other time.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache
 from itertools import chain
 from typing import Final
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.persist import SAME_RESTART_SECONDS
 from etcdscope.model.finding import CLUSTER
-from etcdscope.model.incident import Incident, Step
+from etcdscope.model.incident import Incident
 from etcdscope.model.remedy import Procedure, Remedy
 
 # A repair that stays in one state for longer has stalled, and that state is reported.
@@ -61,11 +60,6 @@ def seconds_to_wait(incident: Incident) -> float:
 
 @cache
 def _intended_by(cause: str) -> frozenset[str]:
-    steps = (step for one in DETECTORS if one.id == cause for step in _all_steps(one))
+    steps = (step for one in DETECTORS if one.id == cause for step in chain(*one.all_runbooks))
     procedures = {step.procedure for step in steps if isinstance(step, Remedy)}
     return frozenset(chain.from_iterable(_INTENDED.get(one, ()) for one in procedures))
-
-
-def _all_steps(detector: Detector) -> Iterable[Step]:
-    by_subject = (advice.runbook for advice in detector.advice_by_subject.values())
-    return chain(detector.runbook, *detector.runbook_variants.values(), *by_subject)

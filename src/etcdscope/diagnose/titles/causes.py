@@ -158,6 +158,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "alarm-corrupt": (Effect.STOPPED, "etcd has found corrupt data"),
     "data-dir-empty": (Effect.LOST_DATA, "{subject} was started with an empty database"),
     "revision-rewound": (Effect.LOST_DATA, "etcd was reset to an earlier state"),
+    "revision-rewound/revision-kept": (Effect.NOT_NORMAL, "etcd was restored from a backup"),
     "keys-deleted": (Effect.LOST_DATA, "many keys were deleted"),
     "namespace-deleted": (Effect.LOST_DATA, "{subject} was deleted"),
     "namespace-deleted/cluster": (Effect.LOST_DATA, "a namespace was deleted"),

@@ -46,6 +46,26 @@ def test_rewound_revision_is_reported_for_an_hour(
     assert found(revision_rewound, remembering(*changes)) == expected
 
 
+@pytest.mark.parametrize(
+    ("revision", "index", "restores_again"),
+    [
+        pytest.param(950, 860, True, id="writes have repeated the lost revisions"),
+        pytest.param(1e9, 12, False, id="restored again with a bump"),
+    ],
+)
+def test_a_second_restore_is_advised_only_until_it_was_done(revision, index, restores_again):
+    changes = (IdentityChange("revision", NOW - 50, "", 900.0, 100.0),)
+    marks = {"revision": HighWaterMark(revision), "index": HighWaterMark(index)}
+    seen = replace(window(), persisted=PersistedState(cluster="c1", changes=changes, **marks))
+
+    (finding,) = revision_rewound(seen)
+
+    advice = revision_rewound.about(finding.subject, finding.variant)
+    assert any(step.say.startswith("Then restore") for step in advice.runbook) == restores_again
+    assert ("ahead of the cluster" in advice.impact) == restores_again
+    assert str(finding.severity) == ("critical" if restores_again else "info")
+
+
 def test_restore_reports_the_new_cluster_id() -> None:
     (finding,) = revision_rewound(
         remembering(

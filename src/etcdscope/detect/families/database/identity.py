@@ -13,7 +13,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import Advice, detector
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.liveness import responds
-from etcdscope.detect.facts.restores import emptied, recent_change, wipe
+from etcdscope.detect.facts.restores import emptied, recent_change, was_bumped_since, wipe
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -45,6 +45,12 @@ _CLIENTS_AHEAD = (
 _AFTER_OUTAGE = on_any_subject(
     "cluster-unreachable", "quorum-lost", before=UNLIMITED_SECONDS, only_past_effects=True
 )
+_REVISION_KEPT = "revision-kept"
+_NO_CLIENT_AHEAD = Advice(
+    "The revision is not lower than before, so clients can go on. Writes that came after the backup"
+    " are undone.",
+    (Step("If this was not planned, find out who did it, and which backup they used."),),
+)
 _ALL_DATA_GONE = Advice(
     "Clients can only read an empty database, and a restore discards what they write now. In"
     " Kubernetes: all objects are gone, and kubelets may stop the pods that they no longer find.",
@@ -73,6 +79,7 @@ _ALL_DATA_GONE = Advice(
         on_any_subject(*KUBERNETES, within=60),
         _AFTER_OUTAGE,
     ),
+    advice_by_variant={_REVISION_KEPT: _NO_CLIENT_AHEAD},
     kubernetes="data differ",
     etcd_impact=_CLIENTS_AHEAD,
     impact=f"{_CLIENTS_AHEAD} In Kubernetes: API servers, controllers and kubelets can act on"
@@ -80,7 +87,12 @@ _ALL_DATA_GONE = Advice(
     runbook=(
         Step("Check the data. If it is empty or too old, save nothing: restore another snapshot."),
         Step("Restart all clients with a cache: API servers, controllers, schedulers, kubelets."),
-        remedy(Procedure.SAVE_SNAPSHOT, "To make sure that no revision repeats, save a snapshot."),
+        # Under its usual name, the snapshot would be suspect beside the earlier backups.
+        remedy(
+            Procedure.SAVE_SNAPSHOT,
+            "To make sure that no revision repeats, save a snapshot.",
+            "rewound",
+        ),
         remedy(
             Procedure.RESTORE,
             "Then restore it with a revision bump (etcd 3.4.27, 3.5.10):",
@@ -97,8 +109,8 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   Somebody restored the cluster from a backup. Later writes are lost, and clients hold
              revisions that no longer exist. etcdscope reports this for an hour.
     Not:     a member that lags; a linearizable read rules that out. After a restore with
-             --bump-revision only the raft index is lower, which is info. A cluster that restarted
-             without its data is data-dir-empty.
+             --bump-revision only the raft index is lower, which is info and needs no repair. A
+             cluster that restarted without its data is data-dir-empty.
     """
     loss = emptied(window)
     if loss and (wipe(window) or window.persisted.revision.value >= float(loss.before)):
@@ -109,15 +121,17 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     id_change = recent_change(window, "cluster")
     revision_fell = change.what == "revision"
     signal = REVISION if revision_fell else COMMITTED_INDEX
+    clients_ahead = revision_fell and not was_bumped_since(window, change)
     yield Finding(
         CLUSTER,
-        Severity.CRITICAL if revision_fell else Severity.INFO,
+        Severity.CRITICAL if clients_ahead else Severity.INFO,
         f"Cluster was restored from a backup {ago(window.now - change.at)}: "
         + (
             f"revision fell from {change.before:.0f} to {change.after:.0f}"
             if revision_fell
             else "raft index restarted, revision did not fall"
         )
+        + (", and a later restore has bumped it" if revision_fell and not clients_ahead else "")
         + (f", new cluster id {id_change.after}" if id_change else ""),
         (
             window.evidence("", signal, change.before, says="reached before"),
@@ -125,6 +139,7 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
         ),
         (RuledOut("apply-lag", "a linearizable read has succeeded since"),),
         confidence=0.95,
+        variant="" if clients_ahead else _REVISION_KEPT,
     )
 
 
