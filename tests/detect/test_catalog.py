@@ -10,8 +10,9 @@ from etcdscope.detect.detector import Detector
 
 BLANKS = frozenset(
     {
-        "apiserver_url", "client_host", "client_port", "endpoint", "endpoints",
-        "leader_url", "member", "member_id", "backup_directory", "namespace", "node",
+        "apiserver_url", "client_address", "client_host", "client_port", "endpoint", "endpoints",
+        "far_member", "far_peer_port", "leader_url", "member", "member_id", "backup_directory",
+        "client_scheme", "namespace", "node", "peer_address",
         "peer_host", "peer_port", "peer_scheme", "peer_url", "prefix", "resource", "revision",
         "same_id_urls",
     }

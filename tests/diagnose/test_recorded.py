@@ -167,7 +167,7 @@ def test_a_blocked_peer_port_is_named_and_the_steps_test_that_port():
                 tested[one.names.get(one.subject.name)] = one.runbook[0].run
 
     hosts = {m.name: urlsplit(m.peer_urls[0]).hostname for m in replayer.state.window.members}
-    assert tested == {name: f"nc -vz {hosts[name]} 2380" for name in ("host-1", "host-5")}
+    assert tested == {name: f"nc -vz -w 5 {hosts[name]} 2380" for name in ("host-1", "host-5")}
 
 
 @pytest.mark.replay

@@ -29,7 +29,7 @@ class OnCall:
         self._logins = {}
         self._instruction = ""
         self._knows_data_dirs = False
-        self._finds_units_by = None
+        self._finds_units_by = self._stop_check = None
         self._check = site.check_command
         self.commands, self.read = [], []
         self.was_warned_of_loss = False
@@ -118,17 +118,36 @@ class OnCall:
         if not step.say.startswith("Do the same for"):
             self._instruction = step.say
         hosts, actions = words.hosts_in(self._site, step.where), words.actions_in(self._instruction)
+        if words.BEFORE_EACH_RESTART.search(step.say):
+            self._stop_check, step = step, Step(step.say, "")
+            if not actions:
+                return
         if not (step.run or actions):
             raise Failed(f"The person does not understand this step: {step.say}")
         if step.where and not hosts:
             raise Failed(f"The person cannot tell on which host to run `{step.run}`.")
-        task = words.Task(self._site, step.say, hosts or words.hosts_in(self._site, step.say))
+        task = words.Task(
+            self._site,
+            step.say,
+            hosts or words.hosts_in(self._site, step.say),
+            before_restart=self._check_before_restart,
+        )
         for action, match in actions:
             self._transcript.add("by hand", match[0])
             await action(task, match)
-        for host in (hosts or [None]) if step.run else ():
-            if host not in task.skipped:
-                await self._paste(await self._filled_in(step, host), host)
+        if step.run:
+            await self._paste_on([one for one in hosts or [None] if one not in task.skipped], step)
+        self._stop_check = None
+
+    async def _paste_on(self, hosts, step):
+        for host in hosts:
+            if host and "restart" in step.run:
+                await self._check_before_restart(host)
+            await self._paste(await self._filled_in(step, host), host)
+
+    async def _check_before_restart(self, host):
+        if check := self._stop_check:
+            await self._paste(Step(check.say, check.run.replace("MEMBER", host.name)), None)
 
     async def _filled_in(self, step, host):
         run = step.run

@@ -48,6 +48,8 @@ EXPLAINS_UNIT = re.compile(
 )
 # Words that allow to repeat a command that has failed.
 ALLOWS_RETRY = re.compile(r"try again|\bWait until\b|\bWhen all members are healthy")
+# Words that announce a command for each member that the same step, or the next one, restarts.
+BEFORE_EACH_RESTART = re.compile(r"Before each restart, check .* that MEMBER")
 
 
 def applies(say, facts):
@@ -66,11 +68,13 @@ class Task:
     """A step as the person sees it: its words, and the hosts that it names.
 
     ``skipped``: the hosts on which its words say not to run the command.
+    ``before_restart``: runs the check that the step asks for, given a host.
     """
 
     site: Site
     say: str
     hosts: list
+    before_restart: object = None
     skipped: list = field(default_factory=list)
 
     @property
@@ -141,6 +145,7 @@ async def restart_with_flags(task, match):
     for host in task.site.hosts.values():
         host.configure(*match.groups())
         host.reload()
+        await task.before_restart(host)
         await task.site.lab.restart_member(host.name)
 
 

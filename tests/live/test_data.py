@@ -119,5 +119,5 @@ async def test_the_only_member_is_wiped():
         (incident,) = (i for i in seen.serious if i.cause == "data-dir-empty")
 
     assert incident.summary.startswith("The data is gone")
-    assert not any("snapshot save" in step.run for step in incident.runbook)
+    assert not any(" save " in step.run for step in incident.runbook)
     assert "revision-rewound" not in {i.cause for i in seen.told()}

@@ -76,7 +76,7 @@ async def test_leases_and_events_do_not_page_but_a_deleted_resource_does():
         (incident,) = pages(watched.serious)
         assert incident.severity is Severity.CRITICAL
         assert "secrets (600), in namespace shop (600)" in incident.summary
-        assert "snapshot save" in incident.runbook[0].run
+        assert incident.runbook[0].run.startswith("etcdscope backup save . ")
         files = lab.certificates
         assert shlex.split(incident.runbook[1].run) == [
             *("etcdscope", "undelete", "--from-revision", str(revision)),

@@ -43,7 +43,7 @@ CASES = {
     "07-k3s-fdatasync-7s": ("disk-slow", ["who else writes", "fast disk"], ["member remove"]),
     "13-tocommit-after-reset": (
         "data-wiped",
-        ["right volume", "snapshot save", "member remove", "--initial-cluster-state=existing"],
+        ["right volume", "backup save", "member remove", "--initial-cluster-state=existing"],
         ["snapshot restore"],
     ),
     "16-wal-max-entry-size": (

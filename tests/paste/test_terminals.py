@@ -164,7 +164,7 @@ def test_a_question_beside_a_healthy_output_is_answered() -> None:
     found = answer(f"{healthy}How do I take a backup?\n")
 
     assert found.says.startswith(answer(healthy).says)
-    assert any("snapshot save" in step.run for step in found.runbook)
+    assert any("backup save" in step.run for step in found.runbook)
 
 
 @pytest.mark.parametrize(

@@ -193,7 +193,7 @@ def test_a_path_that_a_shell_would_interpret_is_not_inserted(path):
 
 def test_commands_have_the_values_of_a_table():
     assert "member update 8e9e05c52164694d" in steps(answer(RESTORED))
-    assert "nc -vz 10.0.0.2 2379" in steps(answer(REFUSED.format(2) + status()))
+    assert "nc -vz -w 5 10.0.0.2 2379" in steps(answer(REFUSED.format(2) + status()))
 
 
 @pytest.mark.exhaustive

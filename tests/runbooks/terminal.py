@@ -15,7 +15,7 @@ from etcdscope_lab.programs import find
 SYSTEMCTL = 'systemctl() { echo "systemctl $1"; read -r; }'
 # What a sentence asks the operator to write into a member's configuration.
 SETTING = re.compile(r"--initial-cluster(?:-state)?=\S+|--force-new-cluster")
-OTHER_ADVICE = re.compile(r"etcdscope (?!inspect |backup verify )")
+OTHER_ADVICE = re.compile(r"etcdscope (?!inspect |backup |ok-to-stop )")
 
 
 class Terminal:
@@ -48,7 +48,7 @@ class Terminal:
         """Repeat a command only if its sentence says to wait or to try again."""
         patient = re.search("try again|Wait until|When all members are healthy", step.say)
         for _ in range(30 if patient else 1):
-            code, output = await self.run(step.run, host)
+            code, output = await self.run(step.run.replace("stop MEMBER ", "stop m2 "), host)
             if code == 0:
                 return
             await asyncio.sleep(1)

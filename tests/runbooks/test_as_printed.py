@@ -12,6 +12,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.etcd.settings import Access, Security
 from etcdscope.model.plan import Disarm, Plan
+from etcdscope.model.records import replace
 from etcdscope.runbooks.render import render
 from etcdscope.runbooks.restore import plan_restore
 from etcdscope.runbooks.snapshot import plan_snapshot
@@ -51,7 +52,9 @@ async def agent(lab):
     """Watch the cluster; yield once all members are known and healthy."""
     files, security = lab.certificates, Security()
     if files:
-        security = Security(files.ca, files.cert, files.key, user="root", password=lab.password)
+        security = Security(files.ca, files.cert, files.key)
+    if lab.spec.auth:
+        security = replace(security, user="root", password=lab.password)
     settings = Settings(access=Access(tuple(lab.endpoints), security), data_dir=None)
 
     def knows_all():
@@ -93,7 +96,7 @@ async def assert_works(terminal):
 async def test_the_steps_of_a_restore_bring_the_snapshot_back(terminal):
     cluster = await state_of(terminal.lab)
     await terminal.follow(render(plan_snapshot(cluster, name="drill"), cluster))
-    (snapshot,) = terminal.directory.glob("drill-*.db")
+    (snapshot,) = terminal.directory.glob("etcdscope-drill-*.db")
     await terminal.etcdctl("del /kept/key")
     await terminal.etcdctl("put /kept/later value")
 

@@ -70,7 +70,8 @@ def test_an_incident_that_fix_resolves_offers_it_first(cause, cluster, subject, 
     first, *manual = commands(cause, cluster, subject).splitlines()
 
     assert first == f"etcdscope fix {flags}{ENDPOINTS}"
-    assert re.match(r"(ETCDCTL_\w+=\S+ )+etcdctl ", manual[0])
+    after_backup = next(run for run in manual if not run.startswith("etcdscope backup save "))
+    assert re.match(r"(ETCDCTL_\w+=\S+ )+etcdctl ", after_backup)
 
 
 @pytest.mark.parametrize(
@@ -99,7 +100,7 @@ def test_a_stale_alarm_is_only_disarmed():
 def test_a_replacement_keeps_the_files_adds_a_learner_and_leaves_no_placeholder(cause):
     cluster = cluster_of(member(1, hash_differs=cause == "data-diverged"), *THREE[1:])
 
-    printed = commands(cause, cluster, "a1").partition("snapshot save")[2]
+    _, printed = re.split("backup save|snapshot save", commands(cause, cluster, "a1"), maxsplit=1)
 
     assert "mv /data/etcd/member /data/etcd/member.old-" in printed
     assert (

@@ -57,6 +57,6 @@ def test_the_json_is_that_of_the_schema(case: str) -> None:
 def test_each_snapshot_of_an_upgrade_has_a_file_of_its_own() -> None:
     report = evaluate_upgrade(replace(READY, verdict=running("3.4.20"), release=(3, 7, 0)))
     steps = (*report.steps, *(step for check in report.checks for step in check.steps))
-    saves = [step.run for step in steps if "snapshot save" in step.run]
+    saves = [step.run for step in steps if "backup save" in step.run]
 
     assert len(set(saves)) == len(saves) > 1

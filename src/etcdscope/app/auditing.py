@@ -137,7 +137,7 @@ async def _audit(
         apiservers = pods(window, APISERVER) if secrets and route and route.found else ()
         assessed = assess_flags(apiservers, secrets or _NOT_KUBERNETES)
         checks.append(check_of("secrets-encrypted", "", assessed))
-    if route and settings.kubernetes:
+    if route:
         connection = connection_of(route, settings, os.environ)
         checks = [replace(audited, fix=connection.repeated_in(audited.fix)) for audited in checks]
     return report_of(

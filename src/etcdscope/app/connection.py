@@ -1,13 +1,17 @@
 """Describes how a run has reached etcd, so that the commands of its runbooks can do the same."""
 
 import os
-from collections.abc import Mapping
+import shlex
+from collections.abc import Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from etcdscope.etcd.settings import Security
+from etcdscope.etcd.settings import Access, Security
+from etcdscope.model.text.addresses import without_userinfo
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.connection import ClientIdentity, UsedConnection
+from etcdscope.sources.pages import UrlTemplates, page_url
 
 if TYPE_CHECKING:
     from etcdscope.app.access import EtcdRoute
@@ -22,9 +26,19 @@ def connection_of(
     has_context = kubernetes and not kubernetes.in_cluster
     context = route.kubernetes.client.context if route.kubernetes and has_context else ""
     kubectl = _kubectl_flags(kubernetes, context, environ)
+    access, is_private = settings.access, _has_private_files(environ)
+    given = Security(user=access.security.user) if is_private else access.security
+    discovery = {
+        "--discovery-srv": access.discovery_srv,
+        "--discovery-srv-name": access.discovery_srv_name,
+    }
     return UsedConnection(
         credentials=credentials_of(route.access.security, environ),
         endpoints=shell_word(",".join(route.access.endpoints)),
+        given=credentials_of(given, environ),
+        discovery=_words(discovery),
+        options=tuple(_page_flags(access)),
+        page_url=partial(_page_url, access) if access.http_urls or access.metrics_urls else None,
         # Without its endpoints, a command for the etcd of Events would find the main one.
         discovered=bool(route.found or route.local) and not settings.override,
         through_pods=route.through is not None,
@@ -35,6 +49,24 @@ def connection_of(
         backup_directory=_backup_directory(settings, environ),
         runs_in=settings.runs_in,
     )
+
+
+def _page_flags(access: Access) -> Iterator[str]:
+    for flag, urls in (("--http-url", access.http_urls), ("--metrics-url", access.metrics_urls)):
+        for member, url in urls:
+            yield from (flag, f"{member}={without_userinfo(url)}".removeprefix("="))
+
+
+def _page_url(access: Access, endpoint: str, path: str) -> str:
+    urls = UrlTemplates(access.http_urls, {})
+    if path == "/metrics":
+        urls = UrlTemplates(access.metrics_urls, urls)
+    return shlex.quote(without_userinfo(page_url(endpoint, path, urls)))
+
+
+def _words(flags: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the flags that have a value, as the words of a command."""
+    return tuple(word for flag, value in flags.items() if value for word in (flag, value))
 
 
 def _backup_directory(settings: "Settings", environ: Mapping[str, str]) -> str:
@@ -75,8 +107,7 @@ def _kubectl_flags(
         "--kubeconfig": "" if is_private else _absolute(file),
         "--context": given_context or ("" if is_private else used_context),
     }
-    words = (word for flag, value in named.items() if value for word in (flag, value))
-    return (*words, *(kubernetes.impersonation.flags if kubernetes else ()))
+    return (*_words(named), *(kubernetes.impersonation.flags if kubernetes else ()))
 
 
 def _absolute(path: Path | None) -> str:

@@ -119,6 +119,7 @@ def with_deployment(
         platform=platform,
         cluster=planning_state(facts, observed),
         explains_flags=False,
+        saves_to=connection.backup_directory,  # where the next run looks for a fresh backup
         connection=connection,
     )
     install = tuple(map(step, entry.install))

@@ -12,7 +12,7 @@ from etcdscope.model.cluster import SAME_ID_AT, Member
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal_kubernetes import KUBE_LEASES
-from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.addresses import host_port, split_url
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.text.regex import regex
 from etcdscope.model.timeseries.window import Window
@@ -106,12 +106,15 @@ def _non_empty(**values: str) -> dict[str, str]:
 
 
 def _url_values(prefix: str, url: str) -> Values:
-    """Return scheme, host and port of a URL; nothing if it is invalid.
+    """Return scheme, host, port and host:port of a URL; nothing if it is invalid.
 
     etcd accepts and advertises any port, even past 65535.
     """
     parts = split_url(url)
     named = {"scheme": parts.scheme, "host": parts.hostname or "", "port": str(parts.port or "")}
+    named["address"] = (
+        host_port(parts.hostname, parts.port) if parts.hostname and parts.port else ""
+    )
     return {f"{prefix}_{name}": value for name, value in named.items()}
 
 

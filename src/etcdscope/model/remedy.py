@@ -116,6 +116,7 @@ def start(say: str, run: str = "") -> HostWork:
     return HostWork(say, run, effects=(HostEffect.STARTS,))
 
 
+BEFORE_EACH_RESTART: Final = "Before each restart, check that the cluster can spare that MEMBER."
 # A platform that issues the certificates has its own steps in place of these two.
 RENEW_CERTIFICATES: Final = Step(
     "Renew the certificate, and those that were issued with it. Use the same authority, names and"

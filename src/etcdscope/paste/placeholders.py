@@ -12,6 +12,7 @@ from etcdscope.model.text.addresses import hosts, is_loopback
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.outputs.rows import EtcdctlOutput, healthy_rows, rows_of
+from etcdscope.paste.ports import USUAL_PORT, ports_in
 from etcdscope.paste.ranking.ranks import RankedProblem
 from etcdscope.paste.reading.evidence import PastedText
 
@@ -40,6 +41,7 @@ def values_in(
         _values_from_error(problem),
         _values_from_outputs(outputs),
         _values_from_member(outputs, problem),
+        ports_in(text, outputs, problem),
     ]
     if platform in _ON_HOST:
         found.append(_values_from_log(text, problem))
@@ -62,7 +64,8 @@ def _fill_command(step: Step, values: Mapping[str, str]) -> str:
             return placeholder
         return verb + space + values[placeholder]
 
-    return _PLACEHOLDER.sub(lambda found: value(found[0]), step.run)
+    run = USUAL_PORT.sub(lambda port: values.get(port[0], port[0]), step.run)
+    return _PLACEHOLDER.sub(lambda found: value(found[0]), run)
 
 
 def _unique(candidates: Iterable[str]) -> str:

@@ -34,15 +34,19 @@ def advise(
     filled: Callable[[Step], Step] = _with_placeholders,
     explains_flags: bool = True,
     folds: bool = False,
+    saves_to: str = "",
     connection: UsedConnection = NO_CONNECTION,
 ) -> tuple[Step, ...]:
     """Return the steps for a platform.
 
     ``filled`` fills the blanks of the runbook's own text.
     ``folds``: the manual form of what ``etcdscope fix`` does becomes an alternative.
+    ``saves_to``: the directory for snapshots, instead of the reader's current one.
     """
     steps = tuple(written)
-    adapter = PlatformAdapter(_platform(steps, platform), explains_flags=explains_flags)
+    adapter = PlatformAdapter(
+        _platform(steps, platform), connection, explains_flags=explains_flags, saves_to=saves_to
+    )
     found, offered = list[Step](), False
     for step in steps:
         if not isinstance(step, Remedy):

@@ -4,6 +4,7 @@ from typing import Final
 
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import (
+    CORRUPT,
     Action,
     AddLearner,
     ClusterState,
@@ -17,7 +18,7 @@ from etcdscope.model.plan import (
     RemoveMember,
     SaveSnapshot,
 )
-from etcdscope.runbooks.platforms import platform_entry
+from etcdscope.runbooks.platforms import PlatformAdapter, platform_entry
 
 # The renderer leaves this flag out if no healthy member is known: any member will do.
 ANY_ENDPOINT: Final = " --endpoints {healthy_endpoint}"
@@ -35,7 +36,7 @@ _REVISION: Final = (
 _NEW_ID: Final = f"$({_ETCDCTL} member list | grep -F ', {{peer_url}},' | cut -d, -f1)"
 
 
-def command_of(action: Action, cluster: ClusterState, platform: str) -> Step:  # noqa: C901, PLR0911
+def command_of(action: Action, cluster: ClusterState, adapter: PlatformAdapter) -> Step:  # noqa: C901, PLR0911
     """Return the step for an action. ``{label}`` in its sentence is the member's name."""
     match action:
         case Manual():
@@ -56,7 +57,7 @@ def command_of(action: Action, cluster: ClusterState, platform: str) -> Step:  #
             run = "etcdctl --endpoints {leader_url} move-leader {member_id}"
             return Step(f"Move leadership to {target}.", run)
         case SaveSnapshot():
-            return _save(action, platform)
+            return _save(action, cluster, adapter)
         case CreateMissing():
             return Step(f"Create {action.what}.")
         case RemoveMember():
@@ -99,14 +100,25 @@ def _defragment(action: Defragment, cluster: ClusterState) -> Step:
     return Step(say, f"{_MEMBER} {_LONG} defrag")
 
 
-def _save(action: SaveSnapshot, platform: str) -> Step:
-    own = platform_entry(platform).save
+def _save(action: SaveSnapshot, cluster: ClusterState, adapter: PlatformAdapter) -> Step:
+    own = platform_entry(adapter.platform).save
+    # A platform restores only what its own tool has saved. Under a CORRUPT alarm, etcdscope would
+    # choose the member by itself, and fail because the snapshot is suspect.
+    if action.of_cluster and adapter.can_save and not (own or cluster.has_alarm(CORRUPT)):
+        name = f" --name {action.name}" if action.name else ""
+        stale = "" if _has_quorum(cluster) else " --allow-stale"
+        run = f"etcdscope backup save {adapter.saves_to}{name}{stale} --endpoints {{one_endpoint}}"
+        return Step("Save a verified snapshot.", run)
     # A tool that chooses the file's name needs a working cluster, and cannot rescue one member.
     usable = own and ("{file}" in own or not action.path)
     run = own if usable else f"{_MEMBER} snapshot save {{file}}"
     source = "{label}" if action.member.id else "a healthy member"
     file = (action.path or "backup-{time}.db").replace("{time}", "$(date +%Y%m%d-%H%M%S)")
     return Step(f"Save a snapshot of {source}.", run.replace("{file}", file))
+
+
+def _has_quorum(cluster: ClusterState) -> bool:
+    return bool(cluster.leader and cluster.leader.up and cluster.leader.healthy is not False)
 
 
 def _promote(action: Promote) -> Step:

@@ -1,4 +1,4 @@
-"""The last stage of all printed steps: each command is whole, and reaches only this cluster."""
+"""The last stage of all printed steps: each command is whole, ends, and reaches this cluster."""
 
 from collections.abc import Iterable
 
@@ -9,6 +9,7 @@ from etcdscope.runbooks.connection import UsedConnection
 from etcdscope.runbooks.etcdctl import self_contained
 from etcdscope.runbooks.namespaces import with_namespace
 from etcdscope.runbooks.targets import with_assumptions_once
+from etcdscope.runbooks.timeouts import with_timeouts
 
 
 def finished(
@@ -17,7 +18,8 @@ def finished(
     """Return the steps with commands that run on their own, and connect as ``connection`` did."""
     namespaces = {member.namespace for member in cluster.members} - {""}
     namespace = shell_word(namespaces.pop()) if len(namespaces) == 1 else ""
-    whole = self_contained(steps, platform, connection.endpoints, connection.credentials)
+    limited = (step.reworded(step.say, with_timeouts(step.run)) for step in steps)
+    whole = self_contained(limited, platform, connection.endpoints, connection.credentials)
     return tuple(
         step.reworded(step.say, connection.repeated_in(with_namespace(step.run, namespace)))
         for step in with_assumptions_once(whole, cluster)

@@ -11,7 +11,7 @@ from etcdscope.model.cluster import quorum
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, HostEffect, MemberFacts, Precondition
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import HostWork, Procedure, Remedy, alternative
+from etcdscope.model.remedy import BEFORE_EACH_RESTART, HostWork, Procedure, Remedy, alternative
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.catalog import planned
@@ -22,7 +22,9 @@ from etcdscope.runbooks.returning import (
     missing_voters,
     returns_by_command,
 )
+from etcdscope.runbooks.stop_check import can_ask, stop_check
 
+_RESTART: Final = (HostEffect.STOPS, HostEffect.STARTS)
 _MOVING: Final = frozenset(
     {Procedure.DEFRAGMENT_MEMBER, Procedure.MOVE_LEADER, Procedure.MOVE_LEADER_AWAY}
 )
@@ -73,11 +75,26 @@ def in_safe_order(
             yield replace(step, returned=back) if back else step
         elif isinstance(step, HostWork) and (warning := _warning(step, cluster, member)):
             yield replace(step, say=f"{warning} {step.say}")
+        elif isinstance(step, HostWork) and step.effects == _RESTART and can_ask(cluster):
+            yield from _checked_first(step, cluster, member)
         else:
             yield step
     if starts and not back and (others := _down_like(member, cluster)):
         yield Remedy("", procedure=Procedure.BRING_BACK, returned=others)
     yield from last_resort
+
+
+def _checked_first(step: HostWork, cluster: ClusterState, member: MemberFacts) -> Iterator[Step]:
+    """A step without a command of its own gets that of the check."""
+    if not step.on_each and member in cluster.members:
+        say = f"Before you restart {_names([member])}, check that the cluster can spare it."
+        run = stop_check(cluster, member)
+    else:
+        say, run = BEFORE_EACH_RESTART, stop_check(cluster)
+    if step.run:
+        yield from (Step(say, run, alternative=step.alternative), step)
+    else:
+        yield replace(step, say=f"{step.say} {say}", run=run)
 
 
 def _down_like(member: MemberFacts, cluster: ClusterState) -> tuple[str, ...]:

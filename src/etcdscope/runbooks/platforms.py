@@ -1,6 +1,7 @@
 """Adapts commands that are written for systemd to a platform of ``reference/places.toml``."""
 
 import re
+import shlex
 from collections.abc import Iterator
 from functools import cache, lru_cache
 from typing import Final
@@ -10,6 +11,7 @@ from etcdscope.model.text.regex import regex
 from etcdscope.reference import places
 from etcdscope.reference import step as as_step
 from etcdscope.reference.entries import PlaceEntry
+from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection
 
 DEFAULT: Final = "systemd"
 # Where a command of the user's own shell begins: not behind `kubectl exec` or `sudo`.
@@ -46,12 +48,25 @@ def platform_entry(platform: str) -> PlaceEntry:
 
 
 class PlatformAdapter:
-    """Adapts the steps of one runbook. It explains etcdctl's set-up and the flags only once."""
+    """Adapts the steps of one runbook. It explains etcdctl's set-up and the flags only once.
 
-    def __init__(self, platform: str, *, explains_flags: bool = True) -> None:
+    ``can_save``: `etcdscope backup save` reaches etcd. Without a known connection, it does so
+    wherever etcdctl needs no set-up. ``saves_to``: its directory.
+    """
+
+    def __init__(
+        self,
+        platform: str,
+        connection: UsedConnection = NO_CONNECTION,
+        *,
+        explains_flags: bool = True,
+        saves_to: str = "",
+    ) -> None:
         self.platform = platform
+        self.saves_to = shlex.quote(saves_to or ".")
         self._place = place = places().get(platform) if platform else None
         self._etcdctl = place.etcdctl if place else ""
+        self.can_save = connection.can_save or not (self._etcdctl or connection.discovered)
         self._joins = place.joins if place else ""
         self._flags = place.flags if place and explains_flags else ""
 

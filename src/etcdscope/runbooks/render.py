@@ -30,6 +30,7 @@ from etcdscope.runbooks.values import command_values, fill, healthy_voter
 # These programs act over the network, so their commands name no host to run them on.
 _REMOTE: Final = (
     *("etcdctl --endpoints ", "etcdctl endpoint ", "etcdctl member ", "etcdctl alarm "),
+    *("etcdscope backup save ", "etcdscope ok-to-stop "),
     *("etcdscope explain ", "etcd-manager-ctl ", "helm ", "k0s etcd ", "kubectl ", "oc ", "rke "),
     "talosctl ",
 )
@@ -42,7 +43,7 @@ def render(
     connection: UsedConnection = NO_CONNECTION,
 ) -> tuple[Step, ...]:
     """Return the plan's actions as steps, without its refusal, warnings and notes."""
-    steps = render_actions(plan.actions, cluster, PlatformAdapter(platform))
+    steps = render_actions(plan.actions, cluster, PlatformAdapter(platform, connection))
     return finished(steps, platform, cluster, connection)
 
 
@@ -67,7 +68,7 @@ def _kind_of_work(action: Action) -> object:
 def _steps(action: Action, cluster: ClusterState, adapter: PlatformAdapter, say: str) -> list[Step]:
     member = member_of(action) or MemberFacts()
     values = _values(action, cluster, member)
-    step = command_of(action, cluster, adapter.platform)
+    step = command_of(action, cluster, adapter)
     run = step.run if "healthy_endpoint" in values else step.run.replace(ANY_ENDPOINT, "")
     if member.paths_from_user:
         run = run.replace("DATA_DIR", "{data_dir}") if member.data_dir else run
@@ -75,7 +76,7 @@ def _steps(action: Action, cluster: ClusterState, adapter: PlatformAdapter, say:
     why = "" if isinstance(action, Manual) else action.why
     written = Step(f"{say or step.say} {why}".rstrip(), run)
     words = values | {"label": member.label}
-    aimed = aimed_at(member, written, cluster, adapter)
+    aimed = aimed_at(member, written, cluster, adapter, is_healthy=isinstance(action, SaveSnapshot))
     return [Step(fill(one.say, words), fill(one.run, values)) for one in aimed]
 
 

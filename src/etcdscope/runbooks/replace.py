@@ -26,6 +26,7 @@ from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.platforms import DEFAULT
 from etcdscope.runbooks.preconditions import evaluate
 from etcdscope.runbooks.snapshot import plan_snapshot
+from etcdscope.runbooks.stop_check import can_ask, stop_check
 
 _SPARE: Final = Precondition.QUORUM_WITHOUT_MEMBER
 _OTHERWISE: Final = (
@@ -160,8 +161,11 @@ def _check_others(
             say += " The leader may be the damaged one, even if the alarm names another."
         yield Manual(f"{say} {_OTHERWISE}", COMPARE_HASHES, member)
         return
-    for check in host_actions("check-others", cluster, member, platform):
-        yield replace(check, say=f"{check.say} {_OTHERWISE}")
+    checks = host_actions("check-others", cluster, member, platform)
+    if member in cluster.members and can_ask(cluster):
+        (usual,) = host_actions("check-others", cluster, member, DEFAULT)
+        checks = (replace(usual, run=stop_check(cluster, member)),)
+    yield from (replace(check, say=f"{check.say} {_OTHERWISE}") for check in checks)
 
 
 def _obstacles(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:

@@ -11,7 +11,8 @@ def plan_snapshot(
 ) -> Plan:
     """Back up the cluster from a healthy voter, with the platform's own tool if it has one."""
     path = _path(name) if name and not platform_entry(platform).save else ""
-    return Plan((SaveSnapshot(healthy_voter(cluster, besides), path),))
+    source = healthy_voter(cluster, besides)
+    return Plan((SaveSnapshot(source, path, of_cluster=True, name=shell_word(name)),))
 
 
 def plan_member_snapshot(member: MemberFacts, name: str) -> Plan:

@@ -30,18 +30,25 @@ _NODE_NAMES: Final = (
 
 
 def aimed_at(
-    member: MemberFacts, step: Step, cluster: ClusterState, adapter: PlatformAdapter
+    member: MemberFacts,
+    step: Step,
+    cluster: ClusterState,
+    adapter: PlatformAdapter,
+    *,
+    is_healthy: bool = False,
 ) -> Iterator[Step]:
     """Yield the step as it is done for the member, after any set-up that it needs.
 
     ``member`` may be unknown. The step is then for any member of the cluster.
+    ``is_healthy``: etcdctl runs in this member's pod. Another one may be about to stop.
     """
     run = _with_process(with_data_dir(step.run, member, adapter.platform), member)
     for adapted in adapter.adapt(step if run == step.run else step.reworded(step.say, run)):
         aimed = _with_unit(adapted, member, cluster) if cluster.members else adapted
         if _PROCESS.search(aimed.run) and cluster.members:
             aimed = aimed.reworded(f"{aimed.say} {_ONE_PROCESS}", aimed.run)
-        yield _with_pod(aimed, member, cluster)
+        healthy = member if is_healthy else healthy_voter(cluster, besides=member)
+        yield _with_pod(aimed, member, healthy, cluster)
 
 
 def with_assumptions_once(steps: Iterable[Step], cluster: ClusterState) -> Iterator[Step]:
@@ -129,14 +136,14 @@ def _peer_port(member: MemberFacts) -> int:
     return split_url(member.peer_url.partition(",")[0]).port or _USUAL_PEER_PORT
 
 
-def _with_pod(step: Step, member: MemberFacts, cluster: ClusterState) -> Step:
+def _with_pod(step: Step, member: MemberFacts, healthy: MemberFacts, cluster: ClusterState) -> Step:
     if not (cluster.members and _POD_NAMES.search(step.run)):
         return step
     owners = {candidate.statefulset for candidate in cluster.members} - {""}
     names = {
         "POD": member.pod,
         "ETCD_POD": member.pod,
-        "HEALTHY_POD": healthy_voter(cluster, besides=member).pod,
+        "HEALTHY_POD": healthy.pod,
         "STATEFULSET": owners.pop() if len(owners) == 1 else "",
         "CLAIM": member.claim,
     }

@@ -1,7 +1,7 @@
 """The text that ``backup verify`` and ``backup save`` print."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from etcdscope.backup.results import SaveReport, SnapshotReport, VerifyReport
 from etcdscope.model.text.formatting import count, duration, size
@@ -38,7 +38,8 @@ def summary_lines(report: VerifyReport) -> Iterator[WrappedLine]:
         yield line("", "Restore a suspect file only if no sound one has the data that you need.")
 
 
-def saved_lines(report: SaveReport) -> Iterator[WrappedLine]:
+def saved_lines(report: SaveReport, connected: Callable[[str], str]) -> Iterator[WrappedLine]:
+    """``connected`` adds the user's connection flags to the command in a sentence."""
     if report.suspect:
         yield line("✗ ", ("Saved as suspect", "bold red"), f": {report.path}")
     elif report.unconfirmed:
@@ -48,10 +49,11 @@ def saved_lines(report: SaveReport) -> Iterator[WrappedLine]:
     yield line("  ", _contents(report))
     yield line("  ", f"Taken from {report.endpoint} in {duration(report.seconds)}.")
     yield from (line("  ", f"Pruned {path}") for path in report.pruned)
-    yield from (line("  ", (note, "yellow")) for note in report.notes)
+    yield from (line("  ", (connected(note), "yellow")) for note in report.notes)
     if report.suspect:
         yield from (line("  ", (problem, "red")) for problem in report.problems)
-        yield line("", "The earlier good backups were kept. Look for the cause: etcdscope check")
+        advice = "The earlier good backups were kept. Look for the cause: etcdscope check"
+        yield line("", connected(advice))
         results = {one.result for one in report.members}
         undecided = "differs" in results and "confirmed" not in results
         if not report.corrupt_alarm and not undecided:

@@ -95,7 +95,7 @@ def test_members_that_run_the_release_are_not_restarted_again() -> None:
 def test_a_version_on_the_way_is_installed_after_a_snapshot() -> None:
     (check,) = judged(release=(3, 7, 1)).checks
 
-    assert "snapshot save" in check.steps[0].run
+    assert check.steps[0].run.startswith("etcdscope backup save . --name before-3.6.14 ")
 
 
 def test_with_authentication_no_step_rolls_from_34() -> None:
@@ -103,7 +103,9 @@ def test_with_authentication_no_step_rolls_from_34() -> None:
 
 
 def test_a_learner_is_not_asked_for_its_health() -> None:
-    assert "10.0.0.2:2379 etcdctl endpoint health" in advice(verdict=LEARNER)
+    assert "check --endpoints http://10.0.0.1:2379,http://10.0.0.2:2379\n" in advice(
+        verdict=LEARNER
+    )
 
 
 def test_hashes_are_compared_at_one_revision() -> None:

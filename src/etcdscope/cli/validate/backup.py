@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from etcdscope.backup.location import BackupLocation
     from etcdscope.backup.results import SaveReport, SnapshotReport
     from etcdscope.backup.rotation import RotationPolicy
+    from etcdscope.runbooks.connection import UsedConnection
     from etcdscope.surfaces.lines import WrappedLine
 
 BACKUP_FAILED = 2
@@ -195,7 +196,9 @@ def save(
     settings, notices = settings_of(cluster)
     notice(*notices)
     try:
-        report = run(_save(settings, location, name or settings.name, policy, allow_stale))
+        report, connection = run(
+            _save(settings, location, name or settings.name, policy, allow_stale)
+        )
     except (BackupError, EtcdError) as error:
         notice(str(error))
         cause = error if isinstance(error, EtcdError) else error.__cause__
@@ -205,7 +208,7 @@ def save(
     if json:
         write_json(report)
     else:
-        _print(saved_lines(report), output)
+        _print(saved_lines(report, connection.repeated_in), output)
     return BACKUP_FAILED if report.suspect else 0
 
 
@@ -215,8 +218,9 @@ async def _save(
     name: str,
     policy: "RotationPolicy",
     allow_stale: bool,
-) -> "SaveReport":
+) -> "tuple[SaveReport, UsedConnection]":
     from etcdscope.app.access import endpoints_of, route_to
+    from etcdscope.app.connection import connection_of
     from etcdscope.backup.save import save_snapshot
     from etcdscope.backup.source_member import choose_member
     from etcdscope.runtime.clock import SystemClock
@@ -233,7 +237,7 @@ async def _save(
             source = await choose_member(
                 given, clients, allow_stale=allow_stale, compare=not policy.trust_member
             )
-            return await save_snapshot(
+            report = await save_snapshot(
                 source,
                 clients,
                 location,
@@ -244,6 +248,7 @@ async def _save(
                 packing=policy.packing,
                 progress=progress,
             )
+        return report, connection_of(route, settings, os.environ)
 
 
 def _location(text: str, *, instance_role: bool) -> "BackupLocation":

@@ -33,7 +33,10 @@ TEST_MTU = Step(
 )
 RUNBOOK = (
     Step("Test the peer port in both directions.", "nc -vz {peer_host} {peer_port}"),
-    Step("Check the peer sockets for retransmits.", "ss -ti '( dport = :2380 or sport = :2380 )'"),
+    Step(
+        "Check the peer sockets for retransmits.",
+        "ss -ti '( dport = :{peer_port} or sport = :{peer_port} )'",
+    ),
     Step("Check interface errors and firewall rules on both hosts.", "ip -s link; iptables -S"),
     TEST_MTU,
 )

@@ -57,7 +57,7 @@ def labels(facts: UpgradeFacts, members: Iterable[str]) -> str:
 
 
 def endpoints(facts: UpgradeFacts) -> str:
-    """Return the voters' endpoints. A learner fails `endpoint health` and `endpoint hashkv`."""
+    """Return the voters' endpoints. A learner fails `endpoint hashkv`."""
     voters = sorted((m for m in facts.verdict.members if not m.is_learner), key=lambda m: m.name)
     return ",".join(m.endpoint for m in voters if shell_word(m.endpoint)) or "ENDPOINTS"
 

@@ -6,7 +6,8 @@ from etcdscope.model.cluster import Role
 from etcdscope.model.commands.upgrade import UpgradeFacts
 from etcdscope.model.incident import MemberState, Step
 from etcdscope.model.knowledge.version import Version
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import BEFORE_EACH_RESTART, Procedure, remedy
+from etcdscope.model.text.printable import shell_word
 
 
 def snapshot_step(before: str) -> Step:
@@ -16,9 +17,12 @@ def snapshot_step(before: str) -> Step:
 
 
 def set_flags(facts: UpgradeFacts) -> Step:
-    return Step(
+    say = (
         f"Change one member at a time, and wait until it is healthy again. {facts.deployment.flags}"
     )
+    if not _can_spare_one(facts):
+        return Step(say)
+    return Step(f"{say.rstrip()} {BEFORE_EACH_RESTART}", _stop_check(facts, "MEMBER"))
 
 
 def install(facts: UpgradeFacts, release: Version, *, back: bool = False) -> tuple[Step, ...]:
@@ -42,12 +46,29 @@ def install(facts: UpgradeFacts, release: Version, *, back: bool = False) -> tup
     )
     health_check = Step(
         "Check that all are healthy" + (" before the next one." if one_at_a_time else "."),
-        f"etcdctl --endpoints {endpoints(facts)} endpoint health",
+        f"etcdscope check --endpoints {endpoints(facts)}",
     )
     first = Step(
         f"{verb} one member at a time: {names}." if one_at_a_time else f"{verb} only {names}."
     )
-    return (first, *install_steps, health_check) if list_members else (*install_steps, health_check)
+    if not list_members:
+        return (*install_steps, health_check)
+    if one_at_a_time:
+        gate = Step(BEFORE_EACH_RESTART, _stop_check(facts, "MEMBER"))
+    else:
+        gate = Step(
+            "Check that the cluster can spare it.", _stop_check(facts, shell_word(names, "MEMBER"))
+        )
+    return (first, *[gate] * _can_spare_one(facts), *install_steps, health_check)
+
+
+def _can_spare_one(facts: UpgradeFacts) -> bool:
+    """With fewer than three voters, `ok-to-stop` always refuses."""
+    return sum(not member.is_learner for member in facts.verdict.members) > 2
+
+
+def _stop_check(facts: UpgradeFacts, member: str) -> str:
+    return f"etcdscope ok-to-stop {member} --wait 5m --endpoints {endpoints(facts)}"
 
 
 def _leader_last(member: MemberState) -> tuple[bool, str]:

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.member_lists import (
     stable_member_list,
 )
 from etcdscope.detect.facts.place import detect_platform
+from etcdscope.detect.facts.releases import UPGRADED, upgrade_variant
 from etcdscope.detect.facts.replication import has_applied
 from etcdscope.detect.observed import observed
 from etcdscope.detect.status.voters import voters
@@ -27,7 +28,8 @@ from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.margin import Voting
-from etcdscope.model.remedy import Procedure, offer_fix, remedy, restart_each
+from etcdscope.model.records import replace
+from etcdscope.model.remedy import Procedure, alternative, offer_fix, remedy, restart_each
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     MEMBER_LIST,
@@ -294,6 +296,12 @@ def _member_list_findings(
             )
 
 
+_COMPARE_LISTS = Step(
+    "Compare the member lists.",
+    "for e in $(echo {endpoints} | tr , ' '); do etcdctl --endpoints $e member list; done",
+)
+
+
 @detector(
     "membership-diverged",
     needs=(MEMBER_LIST,),
@@ -302,15 +310,25 @@ def _member_list_findings(
     impact="Tools that query this member get a wrong member list. An upgrade to etcd 3.6 would"
     " bring removed members back.",
     runbook=(
-        Step(
-            "Compare the member lists.",
-            "for e in $(echo {endpoints} | tr , ' '); do etcdctl --endpoints $e member list; done",
-        ),
+        _COMPARE_LISTS,
         restart_each(
             "Upgrade to etcd 3.5.26 or later, which repairs the member list at its start."
         ),
         Step("Do not upgrade to 3.6 before all lists are the same."),
     ),
+    runbook_variants={
+        UPGRADED: (
+            _COMPARE_LISTS,
+            Step("Do not upgrade to the next minor version before all lists are the same."),
+            *alternative(
+                remedy(
+                    Procedure.REPLACE_MEMBER,
+                    "Only if its list stays different, replace the member:",
+                    heading=True,
+                )
+            ),
+        )
+    },
 )
 def membership_diverged(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's member list differs from its peers', although it has applied the same log.
@@ -322,7 +340,8 @@ def membership_diverged(window: Window, limits: Limits) -> Iterator[Finding]:
              --force-new-cluster, or a bug before etcd 3.5.26.
     """
     stale = RuledOut("member-list-stale", "it has applied all committed entries")
-    yield from _member_list_findings(window, "differs from its peers'", stale, 0.9, applied=True)
+    for found in _member_list_findings(window, "differs from its peers'", stale, 0.9, applied=True):
+        yield replace(found, variant=upgrade_variant(window, found.subject.name, (3, 5, 26)))
 
 
 @detector(

@@ -71,7 +71,7 @@ _RECONNECT = (
     Step(
         "With TLS, check the peer certificates: each needs its member's address, and the key usages"
         " serverAuth and clientAuth. etcd reads a new certificate without a restart.",
-        "openssl s_client -connect {peer_host}:{peer_port} </dev/null"
+        "openssl s_client -connect {peer_address} </dev/null"
         " | openssl x509 -noout -dates -issuer -ext subjectAltName,extendedKeyUsage",
     ),
 )

@@ -344,6 +344,9 @@ ROLLING_MAINTENANCE_SECONDS = 600.0
 UNEVEN_SIZE_RATIO = thresholds.UNEVEN_FILES_RATIO
 
 
+_QUOTAS_DIFFER = "quotas-differ"
+
+
 @detector(
     "db-size-uneven",
     needs=(DB_BYTES, DB_IN_USE_BYTES, QUOTA_BYTES),
@@ -365,11 +368,10 @@ UNEVEN_SIZE_RATIO = thresholds.UNEVEN_FILES_RATIO
     kubernetes="quota fills up",
     impact="When this member's quota is full, the whole cluster refuses writes, although the others"
     " have plenty of space.",
-    runbook=(
-        offer_fix(Procedure.DEFRAGMENT),
-        remedy(Procedure.DEFRAGMENT),
-        restart_each("Set the same --quota-backend-bytes on all members."),
-    ),
+    runbook=(offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.DEFRAGMENT)),
+    runbook_variants={
+        _QUOTAS_DIFFER: (restart_each("Set the same --quota-backend-bytes on all members."),)
+    },
 )
 def db_size_uneven(window: Window, limits: Limits) -> Iterator[Finding]:
     """One member's database file is much larger than the others', or its quota differs.
@@ -429,6 +431,7 @@ def _check_quotas(window: Window) -> Iterator[Finding]:
         f" {mib(max(quotas.values()))}: the smallest one limits the whole cluster",
         tuple(window.evidence(m, QUOTA_BYTES, quota) for m, quota in quotas.items()),
         confidence=0.98,
+        variant=_QUOTAS_DIFFER,
     )
 
 

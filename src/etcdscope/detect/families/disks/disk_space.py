@@ -83,7 +83,7 @@ MAX_LOG_ERROR_AGE_SECONDS = 60.0
     runbook=(
         Step("See what fills the disk.", "df -h; df -i; du -xsh DATA_DIR/* | sort -h"),
         Step("Free space outside etcd's `member` directory: logs, snapshots, images."),
-        start("Never delete WAL files. Start the member again once there is space."),
+        start("Never delete WAL files. If the member has stopped, start it once there is space."),
     ),
 )
 def disk_full(window: Window, limits: Limits) -> Iterator[Finding]:

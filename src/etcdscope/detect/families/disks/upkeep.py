@@ -16,6 +16,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.maintenance_calls import recently_requested
+from etcdscope.detect.facts.releases import UPGRADED, upgrade_variant
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -159,6 +160,15 @@ MIN_READ_SLOWDOWN_RATIO = 10.0
 MIN_SLOW_READ_SECONDS = 0.1
 
 
+_COMPACT_LESS = (
+    restart_each(
+        "Delete in smaller batches: --compaction-batch-limit (3.6), or"
+        " --experimental-compaction-batch-limit (3.5)."
+    ),
+    Step("Write less history: fewer updates, or compact more often."),
+)
+
+
 @detector(
     "compaction-pauses",
     needs=(COMPACT_REVISION, COMPACTION_MS),
@@ -172,12 +182,9 @@ MIN_SLOW_READ_SECONDS = 0.1
     impact="Latency can peak during every compaction: every five minutes in Kubernetes.",
     runbook=(
         restart_each("Upgrade to 3.5.19 or later, where compactions delay requests less."),
-        restart_each(
-            "Delete in smaller batches: --compaction-batch-limit (3.6), or"
-            " --experimental-compaction-batch-limit (3.5)."
-        ),
-        Step("Write less history: fewer updates, or compact more often."),
+        *_COMPACT_LESS,
     ),
+    runbook_variants={UPGRADED: _COMPACT_LESS},
 )
 def compaction_pauses(window: Window, limits: Limits) -> Iterator[Finding]:
     """Requests wait while a compaction runs.
@@ -215,6 +222,7 @@ def compaction_pauses(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
         ),
         confidence=0.75,
+        variant=upgrade_variant(window, member, (3, 5, 19)),
     )
 
 

@@ -69,7 +69,8 @@ _CHECK_THE_PATH = (
         f"crictl logs {_NEWEST_CONTAINER} 2>&1 | grep -E 'grpc|etcd' | tail",
     ),
     Step(
-        "There, look for connections that hang in SYN-SENT or have a queue.", "ss -tn dport = 2379"
+        "There, look for connections that hang in SYN-SENT or have a queue.",
+        "ss -tn dport = :{client_port}",
     ),
     Step("There, check the certificate in its --etcd-certfile.", "kubeadm certs check-expiration"),
 )
@@ -257,7 +258,10 @@ def _unready_status(window: Window, endpoint: str) -> tuple[float, str, bool] | 
     impact="Every request through this API server can wait that long; at 10 s clients give up.",
     runbook=(
         Step("Check the CPU and the network of its node, unless etcd itself is as slow."),
-        Step("Measure the network from that node to etcd.", "ping -c 20 ETCD; ss -ti dport = 2379"),
+        Step(
+            "Measure the network from that node to etcd.",
+            "ping -c 20 {client_host}; ss -ti dport = :{client_port}",
+        ),
         Step(
             "Check the API server's CPU, and who sends it large lists.",
             "kubectl top pod -n kube-system",

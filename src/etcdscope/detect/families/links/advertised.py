@@ -119,9 +119,8 @@ def _client_url_finding(
         confidence=0.95 if certain else 0.7,
         next_test=""
         if certain
-        else f"Run curl {shell_word(next(iter(unreachable)), 'URL')}/health on a client's host:"
-        " if it"
-        " answers, only etcdscope cannot reach the URL.",
+        else f"Run curl -m 10 {shell_word(next(iter(unreachable)), 'URL')}/health on a"
+        " client's host: if it answers, only etcdscope cannot reach the URL.",
         latent=True,
     )
 

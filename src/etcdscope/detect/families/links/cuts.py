@@ -59,8 +59,8 @@ _PORT = "peer-port"
         # 65 s.
         Step(
             "After the repair an old connection may hang for up to two minutes. Close it on the"
-            " leader's host; etcd reconnects at once.",
-            "ss -K dst {peer_host} sport = :2380",
+            " host of {far_member}; etcd reconnects at once.",
+            "ss -K dst {peer_host} sport = :{far_peer_port}",
         ),
     ),
     runbook_variants={
@@ -145,7 +145,7 @@ def _cut_finding(window: Window, link: Link) -> Finding:
         confidence=0.95 if one_way else 0.93 if second == leader_id else 0.88,
         next_test=""
         if one_way
-        else "Run nc -vz to the peer port from both hosts: the direction that fails is cut.",
+        else "Run nc -vz -w 5 to the peer port from both hosts: the direction that fails is cut.",
     )
 
 
@@ -199,7 +199,7 @@ def _one_direction_finding(window: Window, sender: str, receiver: str) -> Findin
             RuledOut("link-lossy", "one direction works, the other carries nothing"),
         ),
         confidence=0.9,
-        next_test=f"Run nc -vz from {receiver_name} to the peer port of {sender_name}."
+        next_test=f"Run nc -vz -w 5 from {receiver_name} to the peer port of {sender_name}."
         " The reverse direction works.",
         variant=_PORT,
     )

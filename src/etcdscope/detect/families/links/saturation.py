@@ -74,7 +74,10 @@ MIN_TRAFFIC_IMBALANCE_RATIO = 1.5
     impact="The members' messages wait behind bulk traffic: writes can be slow, and followers can"
     " lag.",
     runbook=(
-        Step("Check the traffic on the link.", "ss -tin '( dport = :2380 or sport = :2380 )'"),
+        Step(
+            "Check the traffic on the link.",
+            "ss -tin '( dport = :{peer_port} or sport = :{peer_port} )'",
+        ),
         Step("Postpone backups and bulk writes. Replace only one member at a time."),
         Step("Give etcd's peer traffic more bandwidth, or a network of its own."),
     ),

@@ -57,6 +57,32 @@ _OWN_CERTIFICATE = Advice(
 )
 
 
+def _show_certificate(port: str, fields: str) -> str:
+    address = f"{{{port}_address}}"
+    return f"openssl s_client -connect {address} </dev/null | openssl x509 -noout {fields}"
+
+
+def _port_variant(port: str) -> str:
+    return port if port == "peer" else ""
+
+
+def _renewal_steps(port: str) -> tuple[Step, ...]:
+    check = Step("Check the dates.", _show_certificate(port, "-dates"))
+    return RENEW_CERTIFICATES, RESTART_AFTER_RENEWAL, check
+
+
+def _reissue_steps(port: str) -> tuple[Step, ...]:
+    fields = "-issuer -ext subjectAltName,extendedKeyUsage"
+    return (
+        Step("Check the names and the issuer.", _show_certificate(port, fields)),
+        Step(
+            "Issue a new certificate from the authority that the other members trust, with all"
+            " names and addresses, for server and client authentication."
+        ),
+        Step("To change the authority, distribute the new one before using its certificates."),
+    )
+
+
 @detector(
     "certificate-expiring",
     # A month leaves time for a change window, three days do not.
@@ -71,15 +97,8 @@ _OWN_CERTIFICATE = Advice(
     advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
     impact="Once it expires, new connections fail, so a restart isolates the member.",
-    runbook=(
-        RENEW_CERTIFICATES,
-        RESTART_AFTER_RENEWAL,
-        Step(
-            "Check the dates.",
-            "openssl s_client -connect {client_host}:{client_port} </dev/null"
-            " | openssl x509 -noout -dates",
-        ),
-    ),
+    runbook=_renewal_steps("client"),
+    runbook_variants={"peer": _renewal_steps("peer")},
 )
 def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
     """A certificate expires soon.
@@ -124,6 +143,7 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=1.0,
             names_others=True,
+            variant=_port_variant(port),
         )
 
 
@@ -269,18 +289,8 @@ def _describe_owner(window: Window, member: str, port: str) -> str:
     kubernetes="certificates",
     impact="Connections of clients or peers to this member can fail, at the latest when they"
     " reconnect.",
-    runbook=(
-        Step(
-            "Check the names and the issuer.",
-            "openssl s_client -connect {client_host}:{client_port} </dev/null"
-            " | openssl x509 -noout -issuer -ext subjectAltName",
-        ),
-        Step(
-            "Issue a new certificate from the authority that the other members trust, with all"
-            " names and addresses, for server and client authentication."
-        ),
-        Step("To change the authority, distribute the new one before using its certificates."),
-    ),
+    runbook=_reissue_steps("client"),
+    runbook_variants={"peer": _reissue_steps("peer")},
 )
 def certificate_mismatched(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's certificate does not match its address or its use, or is of another authority.
@@ -302,17 +312,20 @@ def certificate_mismatched(window: Window, limits: Limits) -> Iterator[Finding]:
             *_check_usage(window, member),
         ]
         if problems:
-            problem, evidence = problems[0]
+            port, problem, evidence = problems[0]
             yield Finding(
                 Subject.member(member.id),
                 Severity.WARNING,
                 f"{member.label} {problem}",
-                (*evidence, *(e for _, more in problems[1:] for e in more)),
+                (*evidence, *(e for *_, more in problems[1:] for e in more)),
                 confidence=0.93,
+                variant=_port_variant(port),
             )
 
 
-_Problem = tuple[str, tuple[Evidence, ...]]
+_Problem = tuple[
+    str, str, tuple[Evidence, ...]
+]  # the port, a clause about the member, the evidence
 
 
 def _check_handshake(window: Window, member: Member) -> Iterator[_Problem]:
@@ -342,7 +355,7 @@ def _check_handshake(window: Window, member: Member) -> Iterator[_Problem]:
         member=member.id,
         says=target.detail,
     )
-    yield problem, (handshake,)
+    yield "client", problem, (handshake,)
 
 
 def _handshake_succeeds(window: Window, member: Member) -> bool:
@@ -370,7 +383,7 @@ def _check_names(
         member=member.id,
         says=f"{', '.join(missing)} is missing",
     )
-    yield problem, (evidence,)
+    yield port, problem, (evidence,)
 
 
 def _check_usage(window: Window, member: Member) -> Iterator[_Problem]:
@@ -391,7 +404,7 @@ def _check_usage(window: Window, member: Member) -> Iterator[_Problem]:
         member=member.id,
         says="missing from the extended key usage",
     )
-    yield problem, (evidence,)
+    yield "peer", problem, (evidence,)
 
 
 def _check_issuer(window: Window, member: Member, port: str) -> Iterator[_Problem]:
@@ -433,7 +446,7 @@ def _check_issuer(window: Window, member: Member, port: str) -> Iterator[_Proble
         says=f"the others have {issuer}; {window.label(disconnected_peers[0])} has"
         " lost this member",
     )
-    yield problem, (evidence,)
+    yield port, problem, (evidence,)
 
 
 # --- open access ---------------------------------------------------------------------------------

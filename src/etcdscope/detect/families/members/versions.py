@@ -183,8 +183,8 @@ DEFECTS = (
     closes_after=5.0,
     impact="None until the defect occurs.",
     runbook=(
-        restart_each("Upgrade to the newest patch of this minor version, one member at a time."),
         remedy(Procedure.SAVE_SNAPSHOT, "Save a snapshot first."),
+        restart_each("Upgrade to the newest patch of this minor version, one member at a time."),
     ),
 )
 def version_known_bad(window: Window, limits: Limits) -> Iterator[Finding]:

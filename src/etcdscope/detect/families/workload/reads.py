@@ -49,7 +49,7 @@ MIN_SCRAPE_COUNT = 3
         ),
         Step(
             "Find the client that does not read: its connection has bytes in the send queue.",
-            "ss -tn state established '( sport = :2379 )' | sort -k2 -n | tail",
+            "ss -tn state established '( sport = :{client_port} )' | sort -k2 -n | tail",
         ),
         Step("Restart that client. With TLS and many streams, use etcd 3.5.13 or later."),
     ),
@@ -129,7 +129,7 @@ def _measure_watcher_lag(window: Window, member: str) -> tuple[float, float] | N
         Step(
             "etcd 3.7 does not log streamed lists. On the member's host, find the connection whose"
             " bytes_sent grows fastest.",
-            "ss -tin sport = :2379",
+            "ss -tin sport = :{client_port}",
         ),
         Step("Make clients paginate (--limit), or list once and then watch."),
         Step("Restart API servers and operators one after another, not together."),
