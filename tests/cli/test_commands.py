@@ -375,6 +375,12 @@ def test_the_file_and_the_variables_may_say_what_the_flags_do(
     assert settings.data_dir == tmp_path
 
 
+@pytest.mark.parametrize("line", ["token = '${TOKEN}'", "write-token = '{{ secret }}'"])
+def test_a_placeholder_is_no_token(line, filed) -> None:
+    with pytest.raises(SettingsError, match="token is a placeholder"):
+        agent_settings(Cluster(config=filed(f"[agent]\n{line}")))
+
+
 def test_an_empty_token_file_leaves_nothing_open(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("\n")
 

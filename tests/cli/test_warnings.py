@@ -53,7 +53,7 @@ def chat(matchers):
         ("[limits.certificate-expiring]\nwarning_days = 2", "critical_days = 3 is reached first"),
         ("[limits.disk-full]\ncritical_bytes = 500", "is a number of bytes"),
         ("labels.cluster = 'eu'", "clusters.prod.labels.cluster: the built-in label overrides"),
-        ("[agent]\ntoken = '${SECRET}'", "agent.token contains a placeholder"),
+        ("user = 'root'\npassword = '${SECRET}'", "clusters.prod.password contains a placeholder"),
         ("user = 'root:$SECRET'", "clusters.prod.user contains a placeholder"),
         ("[agent]\nslack = ['http://127.0.0.1:3/{{ SECRET }}']", "agent.slack contains a"),
     ],

@@ -60,10 +60,11 @@ def data_directory(given: Path | None, listen: str) -> Iterator[DataDirectory]:
 
 def _claim(listen: str, stack: ExitStack) -> DataDirectory:
     port = _port_of(listen)
+    state_directory().mkdir(mode=0o700, parents=True, exist_ok=True)
     existing = takewhile(Path.is_dir, _directories(port))
     own = [one for one in existing if port != "0" and _address(one) == listen]
     for directory in own or _directories(port):
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, exist_ok=True)
         claim = stack.enter_context((directory / _CLAIM_FILE).open("ab")).fileno()
         if _lock(claim, os.F_TLOCK):
             return DataDirectory(directory, listening=partial(_record, claim, listen))

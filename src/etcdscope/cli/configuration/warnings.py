@@ -21,7 +21,7 @@ from etcdscope.sinks.named import NamedReceiver
 from etcdscope.sinks.receivers import ReceiverOptions
 
 # The placeholders of shells, Kubernetes, and templates such as Helm's or Ansible's.
-_PLACEHOLDER: Final = re.compile(
+PLACEHOLDER: Final = re.compile(
     r"\$\{\w[^{}]*+\}|\$\(\w++\)|(?:^|[/:=])\$[A-Z][A-Z0-9_]++(?:$|[/:@])|\{\{[^{}]++\}\}"
 )
 
@@ -89,7 +89,7 @@ def _with_placeholder(value: object, keys: Keys) -> Iterator[Keys]:
     elif isinstance(value, list):
         for one in value:
             yield from _with_placeholder(one, keys)
-    elif isinstance(value, str) and _PLACEHOLDER.search(value):
+    elif isinstance(value, str) and PLACEHOLDER.search(value):
         yield keys
 
 

@@ -19,7 +19,12 @@ from etcdscope.cli.configuration.receiver_settings import (
 )
 from etcdscope.cli.configuration.settings import Notices, settings_of
 from etcdscope.cli.configuration.tables import FLAGS_ONLY, completed, known, options, variables_of
-from etcdscope.cli.configuration.warnings import discovery_warnings, file_warnings, routing_warnings
+from etcdscope.cli.configuration.warnings import (
+    PLACEHOLDER,
+    discovery_warnings,
+    file_warnings,
+    routing_warnings,
+)
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.flags.agent_client import DEFAULT_LISTEN
 from etcdscope.cli.monitor.agents import addresses
@@ -304,6 +309,11 @@ def _history_from(url: str, settings: "Settings") -> "PrometheusAccess":
 
 def _secret(flag: str, file: Path | None, text: str | None) -> str:
     if file is None:
+        if PLACEHOLDER.search(text or ""):
+            raise SettingsError(
+                f"{flag[2:].removesuffix('-file')} is a placeholder that was not expanded, so"
+                f" anyone could guess it. Write the token itself, or use {flag}."
+            )
         return (text or "").strip()
     if secret := read_secret(file):
         return secret
