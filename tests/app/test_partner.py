@@ -1,7 +1,13 @@
 """The address of the partner, and its failures."""
 
+import asyncio
+import os
+import sys
+from datetime import timedelta
+
 import pytest
 from aiohttp import web
+from tests.kubernetes.stacked import server_context
 from tests.sinks.fakes import receiving
 
 from etcdscope.app.partner import HttpPartner, without_dns
@@ -10,13 +16,14 @@ from etcdscope.cli.monitor.agent_settings import Agent, agent_settings
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.sinks.pair.partner import PartnerError
 from etcdscope.sinks.pair.status import PairCursor
+from etcdscope_lab.certificates import Authority
 
 
 @pytest.mark.parametrize(
     ("url", "expected"),
     [
         ("http://a-0-partner:2390", "http://[fd00::1]:2390"),
-        ("https://a-0-partner", "https://a-0-partner"),
+        ("https://a-0-partner", "https://[fd00::1]:443"),
         ("http://b:2390/etcd", "http://b:2390/etcd"),
     ],
 )
@@ -43,3 +50,27 @@ async def test_an_unusable_response_has_a_reason(status, body, reason):
         await partner.close()
 
     assert server.requests[0].headers["Authorization"] == "Bearer new"
+
+
+ASK_PARTNER = """
+import asyncio, sys
+from etcdscope.app.partner import HttpPartner
+from etcdscope.sinks.pair.status import PairCursor
+asyncio.run(HttpPartner(sys.argv[1], "token").status(PairCursor()))
+"""
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("name", "requests"), [("a-0-partner", 1), ("another", 0)])
+async def test_a_service_with_tls_needs_no_dns_but_its_name(name, requests, tmp_path):
+    """In a process of its own, because aiohttp reads SSL_CERT_FILE when it is imported."""
+    files = Authority(tmp_path / "ca").issue(name, [], timedelta(days=1))
+    environ = {"SSL_CERT_FILE": str(files.ca), "A_0_PARTNER_SERVICE_HOST": "127.0.0.1"}
+    async with receiving(tls=server_context(files)) as server:
+        url = server.url.replace("127.0.0.1", "a-0-partner")
+        process = await asyncio.create_subprocess_exec(
+            sys.executable, "-c", ASK_PARTNER, url, env=os.environ | environ
+        )
+        await process.wait()
+
+    assert len(server.requests) == requests

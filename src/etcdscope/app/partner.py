@@ -18,8 +18,15 @@ class HttpPartner:
     """Both agents have the same token, and need only read access to each other."""
 
     def __init__(self, url: str, token: str) -> None:
-        self.name = split_url(url).netloc
-        address = AgentAddress(self.name, without_dns(url), token, option="--token-file")
+        parts = split_url(url)
+        self.name = parts.netloc
+        address = AgentAddress(
+            self.name,
+            without_dns(url),
+            token,
+            option="--token-file",
+            server_name=(parts.hostname or "") if parts.scheme == "https" else "",
+        )
         self._agent = RemoteAgent(address)
 
     def use_token(self, token: str) -> None:
@@ -41,6 +48,7 @@ def without_dns(url: str, environ: Mapping[str, str] = os.environ) -> str:
     parts = split_url(url)
     service = (parts.hostname or "").upper().replace("-", "_")
     address = environ.get(f"{service}_SERVICE_HOST")
-    if not address or parts.scheme != "http":  # a certificate is for the name
+    if not address:
         return url
-    return f"http://{host_port(address, parts.port or 80)}{parts.path}"
+    port = parts.port or (443 if parts.scheme == "https" else 80)
+    return f"{parts.scheme}://{host_port(address, port)}{parts.path}"

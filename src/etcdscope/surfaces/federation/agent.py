@@ -62,6 +62,7 @@ class AgentAddress:
     absent: str = ""
     option: str = "--agents-token-file"  # where the token is from, for error messages
     finds_token: bool = False
+    server_name: str = ""  # the name in its certificate, if that is not the URL's host
 
 
 class RemoteAgent:
@@ -148,7 +149,12 @@ class RemoteAgent:
         if self.address.finds_token:
             sent[CHALLENGE_HEADER] = secrets.token_hex(16)
         answer = await self._opened().request(
-            verb, url, data=body or None, headers=sent, allow_redirects=False
+            verb,
+            url,
+            data=body or None,
+            headers=sent,
+            allow_redirects=False,
+            server_hostname=self.address.server_name or None,
         )
         if self.address.finds_token and (
             found := find_token(answer.headers, sent[CHALLENGE_HEADER], url.port or 0)
