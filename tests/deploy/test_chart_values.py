@@ -1,5 +1,7 @@
 """What the CronJobs inherit, and the values for the environment, the Service and the policy."""
 
+from pathlib import Path
+
 import kubernetes_validate
 import pytest
 import yaml
@@ -139,3 +141,24 @@ def test_a_node_port_admits_the_readers_by_their_own_address():
 def test_ambiguous_values_are_refused(values, why):
     with pytest.raises(Refused, match=why):
         chart(values)
+
+
+def test_with_tls_every_client_uses_https_and_a_name_from_the_notes():
+    values = {"tls": {"secret": "serving"}, "replicas": 2, "serviceMonitor": {"enabled": True}}
+
+    made = chart(ONE | values)
+
+    spec = pod(made.objects)
+    arguments, environ = started(made.objects, spec)
+    agent = app.parse_args(arguments)[1].arguments["agent"]
+    for file in (agent.listen_cert, agent.listen_key, Path(environ["SSL_CERT_FILE"])):
+        assert mounted(spec)[str(file.parent)]["secret"]["secretName"] == "serving"
+    probes = [one for name, one in spec["containers"][0].items() if name.endswith("Probe")]
+    assert [one["httpGet"]["scheme"] for one in probes] == ["HTTPS"] * 3
+    (scrape,) = only(made.objects, "ServiceMonitor")["spec"]["endpoints"]
+    assert scrape["scheme"] == "https"
+    assert environ["ETCDSCOPE_PARTNER"] == "https://<metadata.name>-partner:2390"
+    assert environ["ETCDSCOPE_AGENT"] == "https://localhost:2390"
+    names = f"localhost, {scrape['tlsConfig']['serverName']}, etcdscope-0-partner, etcdscope-1-"
+    assert names in made.notes
+    assert "http://" not in made.notes
