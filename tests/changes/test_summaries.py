@@ -195,7 +195,7 @@ def test_beyond_its_bounds_a_summary_keeps_exact_sums_and_the_loudest_key(monkey
 def test_the_command_of_a_burst_selects_its_keys_and_is_safe_in_a_shell(keys, flags):
     (burst,) = summary_of([(key, value) for value in (b"1", None) for key in keys]).bursts
 
-    revision = ["--from-revision", str(len(keys) + 1), "--latest-values"]
+    revision = ["--from-revision", str(len(keys) + 1)]
     assert shlex.split(burst.command) == ["etcdscope", "undelete", *flags, *revision]
 
 

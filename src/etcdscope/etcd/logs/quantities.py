@@ -3,6 +3,7 @@
 import re
 from datetime import UTC, datetime
 
+from etcdscope.model.text.keys import OTHER_KEYS, reported_prefix
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.text.regex import regex
 
@@ -30,15 +31,13 @@ _OPERATIONS = {"compare": "txn", "delete_range": "delete", "value_size": "put"}
 _TRACED_KEY = regex(r"\b(?:key|range_begin):")
 _TRACED_END = regex(r"\brange_end:")
 _TRACED_COUNT = regex(r"\bresponse_count:(\d+)")
-# A key outside Kubernetes is truncated at its first separator, so that it is not logged in full.
-_KEY_SEPARATOR = regex(r"[/:.\-_]")
-_MAX_PREFIX_CHARS = 24
+# The messages that have a key in their text instead of a field, most of them from etcd 3.4.
+_KEY_IN_MESSAGE = regex(
+    r"(on empty keyIndex |tombstone an existing key \(|request key is |for user \S+ on key )(.+)"
+)
 # The year 2200. Much later times overflow when a year or a zone offset is added. There is no lower
 # limit above 0, because a host without a clock starts in 1970.
 _MAX_UNIX_SECONDS = 7_258_118_400
-_REGISTRIES = ("registry", "kubernetes.io", "openshift.io")
-# Resources whose keys have another level: services/specs, services/endpoints.
-_NESTED_RESOURCES = ("services",)
 
 
 def parse_go_duration(text: object) -> float | None:
@@ -120,17 +119,14 @@ def _operation(request: str) -> str:
 
 
 def prefix(key: str, *, ranged: bool = False) -> str:
-    """Return the part of a key that may be logged: a Kubernetes resource, else the first part.
-
-    It never has names of objects, such as Secrets.
-    """
+    """Return the part of a key that may be logged. It never has the name of an object."""
     if key in ("", "\\000", "\x00"):
         return "all keys" if ranged else ""
-    parts = key.split("/")
-    if key.startswith("/") and len(parts) > 2:
-        if parts[1] in _REGISTRIES and len(parts) > 3:
-            depth = 4 if "." in parts[2] or parts[2] in _NESTED_RESOURCES else 3
-            return "/".join(parts[: min(depth, len(parts) - 1)]) + "/"
-        return f"/{parts[1][:_MAX_PREFIX_CHARS]}/"
-    head = _KEY_SEPARATOR.split(key.lstrip("/"), 1)[0]
-    return f"{'/' * key.startswith('/')}{head[:_MAX_PREFIX_CHARS]}…"
+    found = reported_prefix(key, levels=1)
+    return found if found.strip("/") else OTHER_KEYS
+
+
+def without_key(message: str) -> str:
+    """Cut off a message that names a key after the prefix of that key."""
+    match = _KEY_IN_MESSAGE.search(message)
+    return f"{message[: match.end(1)]}{reported_prefix(match[2], levels=1)}…" if match else message

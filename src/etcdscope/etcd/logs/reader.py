@@ -12,6 +12,7 @@ from etcdscope.etcd.logs.quantities import (
     parse_go_duration,
     parse_time,
     parse_trace_detail,
+    without_key,
 )
 from etcdscope.etcd.logs.times import parse_klog_time, parse_timestamp, time_without_year, with_year
 from etcdscope.etcd.logs.traces import parse_steps
@@ -265,6 +266,10 @@ def _event(at: float, kind: str, level: str, text: str, fields: dict[str, Any]) 
     )
     if host:
         fields["host"] = host[:_MAX_TEXT_CHARS]
+    if "key" in text:
+        text = without_key(text)
+    if "key" in fields.get("error", ""):
+        fields["error"] = without_key(fields["error"])
     if kind == "panic" and not fields.get("error"):
         fields["error"] = _truncate_error(text)
     if kind == logs.UNKNOWN:

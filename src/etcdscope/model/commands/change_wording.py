@@ -4,6 +4,7 @@ from typing import Final
 
 from etcdscope.model.commands.changes import ChangeRow, ChangeSummary, DeletionBurst
 from etcdscope.model.text.formatting import count, elapsed, join_with_and, share
+from etcdscope.model.text.keys import OTHER_KEYS
 from etcdscope.model.text.printable import one_line
 
 UNKNOWN_WRITER: Final = "unknown"
@@ -55,7 +56,7 @@ def _period(summary: ChangeSummary) -> str:
 def describe_keys(row: ChangeRow) -> str:
     """Return "configmaps in team-3", or the prefix."""
     if not row.resource:
-        return _short(row.prefix) or "other keys"
+        return _short(row.prefix) or OTHER_KEYS
     return f"{_short(row.resource)}{_where(row)}"
 
 

@@ -20,6 +20,7 @@ class ChangeQuery(Struct, frozen=True, kw_only=True):
     """Which changes to count: those after ``from_revision``, up to ``to_revision`` if that is set.
 
     ``hashed``: hash the names of Secrets.
+    ``for_incidents``: name keys outside Kubernetes only by their prefixes.
     """
 
     selection: KeySelection = KeySelection()
@@ -28,6 +29,7 @@ class ChangeQuery(Struct, frozen=True, kw_only=True):
     from_revision: int = 0
     to_revision: int = 0
     hashed: bool = False
+    for_incidents: bool = False
 
 
 class ChangeRow(Struct, frozen=True, kw_only=True):
@@ -37,7 +39,7 @@ class ChangeRow(Struct, frozen=True, kw_only=True):
     ``namespaces``: how many the row covers, if it is the sum of several rows.
     ``created``: the writes that created a key.
     ``per_second``: the rate from its first write to its last one.
-    ``top_key``: the key with the most bytes.
+    ``top_key``: the key with the most bytes, if it may be named.
     """
 
     writer: str = ""

@@ -9,10 +9,17 @@ from typing import Final
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import KeyMetadata, prefix_end
 from etcdscope.model.protocols import Clock
+from etcdscope.model.text.keys import OTHER_KEYS
 from etcdscope.model.values.deletion import DeletedGroup, KeyDeletion
 from etcdscope.sources.registry.bursts import find_bursts, is_routine
 from etcdscope.sources.registry.deletion_history import DeletionSearch
-from etcdscope.sources.registry.places import is_kubernetes_key, key_prefix, key_text, locate_key
+from etcdscope.sources.registry.places import (
+    is_kubernetes_key,
+    is_object_key,
+    key_text,
+    locate_key,
+    reported_prefix,
+)
 from etcdscope.sources.registry.reader.cursor import ZERO_KEY
 from etcdscope.sources.registry.reader.member import MemberReader, concurrently
 from etcdscope.sources.registry.reader.resources import (
@@ -117,7 +124,7 @@ class KeyComparison:
             keys_after=keys_now,
             groups=_largest(_counts_by_name(prefixes)),
             namespaces=_largest(self._namespaces),
-            prefix=key_text(common[: common.rfind(b"/", 0, _MAX_NAME_LENGTH) + 1]),
+            prefix=key_text(reported_prefix(common[:_MAX_NAME_LENGTH])),
             kubernetes=mostly_kubernetes,
             estimated=self._estimated,
             routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
@@ -129,7 +136,7 @@ class KeyComparison:
         """Return by how many keys each filler that is only one namespace has shrunk."""
         shrunk = {}
         for prefix in self._fillers:
-            if key_prefix(prefix) != prefix:
+            if reported_prefix(prefix) != prefix:
                 end = prefix_end(prefix)
                 before = await self._reader.count(prefix, end, self._old_revision)
                 shrunk[prefix] = before - await self._reader.count(prefix, end, self._new_revision)
@@ -143,7 +150,7 @@ class KeyComparison:
                 # A writer that goes on hides deleted keys from a count, but not from a comparison.
                 compared = self._directories[prefix]
                 lost = max(shrunk[prefix], compared) if prefix in shrunk else self._prefixes[prefix]
-                blamed[key_prefix(prefix)] += lost
+                blamed[reported_prefix(prefix)] += lost
         return blamed & self._prefixes
 
     def _elapsed(self) -> float:
@@ -204,7 +211,7 @@ class KeyComparison:
             counted = Counter[bytes]()
             for key_range, lost in pending.items():
                 if lost > 0 and is_kubernetes_key(key_range.begin):
-                    counted[key_prefix(key_range.begin)] += lost
+                    counted[reported_prefix(key_range.begin)] += lost
             self._prefixes |= counted
             self._estimated = True
             if not self._prefixes:
@@ -218,10 +225,10 @@ class KeyComparison:
             if not page.more or self._clock.now() <= sample_from:
                 continue
             self._sampled_pages += 1
-            start, prefix = page.last + b"\0", key_prefix(page.last)
+            start, prefix = page.last + b"\0", reported_prefix(page.last)
             if self._sampled_pages > _SAMPLED_PAGES:
                 await self._estimate(
-                    key_prefix(begin) if begin.endswith(b"/") else b"", start, end, old
+                    reported_prefix(begin) if begin.endswith(b"/") else b"", start, end, old
                 )
                 return
             if prefix and (end == ZERO_KEY or prefix_end(prefix) <= end):
@@ -239,8 +246,8 @@ class KeyComparison:
         async for page in self._reader.pages(begin, end, self._new_revision, keys_only=True):
             missing.difference_update(entry.key for entry in page.keys)
         for key in sorted(missing):
-            self._prefixes[key_prefix(key)] += 1
-            if namespace := locate_key(key).namespace:
+            self._prefixes[reported_prefix(key)] += 1
+            if is_object_key(key) and (namespace := locate_key(key).namespace):
                 self._namespaces[namespace] += 1
                 self._directories[key[: key.rfind(b"/") + 1]] += 1
 
@@ -277,8 +284,9 @@ def _counts_by_name(prefixes: Counter[bytes]) -> Counter[str]:
     levels = 1 if len(prefixes) > _MAX_GROUPS else 2
     names = Counter[str]()
     for prefix, keys in prefixes.items():
-        resource = locate_key(prefix).resource if is_kubernetes_key(prefix) else ""
-        names[resource or key_text(key_prefix(prefix, levels)) or "other keys"] += keys
+        resource = locate_key(prefix).resource if is_object_key(prefix) else ""
+        parent = key_text(reported_prefix(prefix, levels))
+        names[resource or (parent if parent.strip("/") else OTHER_KEYS)] += keys
     return names
 
 

@@ -40,6 +40,7 @@ class Scan:
 
     ``origin``: the name of the member in the result.
     ``hashed``: whether to hash the names of Secrets in the result.
+    ``for_incidents``: whether to name keys outside Kubernetes only by their prefixes.
     ``since``: the revision of the previous scan. Keys written after it count as changed.
     ``revision``: the revision to read, or 0 for the current one.
     ``progress``: called after every page.
@@ -54,6 +55,7 @@ class Scan:
         limits: ReadLimits | None = None,
         *,
         hashed: bool = False,
+        for_incidents: bool = False,
         since: int = 0,
         revision: int = 0,
         progress: Callable[[ScanProgress], None] = lambda _: None,
@@ -65,7 +67,7 @@ class Scan:
         self._reader = MemberReader(client, clock, limits)
         self._progress = progress
         self._should_stop = stop
-        self._tally = KeyspaceTally(since, hashed)
+        self._tally = KeyspaceTally(since, hashed, for_incidents)
         self._started_at = clock.now()
         self._revision = self._first_revision = revision
         self.total_keys = 0
@@ -152,9 +154,11 @@ class Scan:
             await self._pin_current_revision()
         while True:
             try:
-                return await resource_ranges(self._reader, self._revision, self._should_stop)
+                ranges = await resource_ranges(self._reader, self._revision, self._should_stop)
             except EtcdError as error:
                 await self._survive_compaction(error, self._revision)
+            else:
+                return [replace(one, place=self._tally.named(one.place)) for one in ranges]
 
     async def _pin_current_revision(self) -> None:
         self._revision = (await self._reader.page(ZERO_KEY, b"\0\0", count_only=True)).revision

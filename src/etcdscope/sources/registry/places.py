@@ -8,6 +8,8 @@ are in SpecialDefaultResourcePrefixes (pkg/kubeapiserver/default_storage_factory
 import hashlib
 from typing import NamedTuple
 
+from etcdscope.model.text import keys
+
 ROOTS = frozenset({b"registry", b"kubernetes.io", b"openshift.io"})
 SECRETS = b"/secrets/"
 # These resources have two path segments, as in /registry/services/specs and
@@ -67,6 +69,28 @@ def key_prefix(key: bytes, levels: int = 2) -> bytes:
         return location.prefix + b"/"
     directories = key.split(b"/")[:-1][: levels + key.startswith(b"/")]
     return b"".join(name + b"/" for name in directories)
+
+
+def is_object_key(key: bytes) -> bool:
+    """Return whether the key belongs to a Kubernetes resource, so that its name may be reported."""
+    return bool(keys.resource_prefix(key_text(key)))
+
+
+def reported_prefix(key: bytes, levels: int = 2) -> bytes:
+    """Return the prefix that stands for a key in incidents."""
+    return keys.reported_prefix(key_text(key), levels).encode()
+
+
+def reported_location(location: KeyLocation) -> KeyLocation:
+    """Return the location under which the agent counts these keys."""
+    directory = location.prefix + b"/" * location.shared
+    if is_object_key(directory):
+        return location
+    prefix = reported_prefix(directory).rstrip(b"/")
+    if not prefix:
+        return KeyLocation(keys.OTHER_KEYS.encode(), keys.OTHER_KEYS, "", shared=False)
+    resource = location.resource if prefix == location.prefix else key_text(prefix)
+    return KeyLocation(prefix, resource, "", location.shared)
 
 
 def group_and_plural(resource: str) -> tuple[str, str] | None:

@@ -247,6 +247,7 @@ class RegistrySource:
             self._clock,
             BACKGROUND_LIMITS,
             hashed=True,  # the history is visible to other users
+            for_incidents=True,
             since=since,
             revision=revision,
             stop=lambda: scan.bytes_read > max_bytes,

@@ -25,8 +25,11 @@ from etcdscope.sources.registry.places import (
     group_and_plural,
     hashed_text,
     is_kubernetes_key,
+    is_object_key,
     key_text,
     locate_key,
+    reported_location,
+    reported_prefix,
 )
 
 TOP_KEYS = 20
@@ -74,11 +77,13 @@ class KeyspaceTally:
 
     ``since``: keys written after this revision count as changed.
     ``hashed``: whether the names of Secrets are hashed.
+    ``for_incidents``: whether keys outside Kubernetes are named only by their prefixes.
     ``with_history``: whether old revisions are counted too.
     """
 
     since: int = 0
     hashed: bool = False
+    for_incidents: bool = False
     with_history: bool = False
     revision: int = 0
     seen: int = 0
@@ -137,12 +142,15 @@ class KeyspaceTally:
         self.seen += keys
         self._row_for_location(location).keys += keys
 
+    def named(self, location: KeyLocation) -> KeyLocation:
+        return reported_location(location) if self.for_incidents else location
+
     def _row_for_key(self, key: bytes) -> _Row:
         parent = key[: key.rfind(b"/") + 1]
         row = self._by_parent.get(parent)
         if row is None:
             location = locate_key(key)
-            row = self._row_for_location(location)
+            row = self._row_for_location(self.named(location))
             if location.shared and len(self._by_parent) < MAX_CELLS:
                 self._by_parent[parent] = row
         return row
@@ -261,7 +269,7 @@ class KeyspaceTally:
         return tuple(self._key_size(key) for key in _descending(self._rewritten))
 
     def _key_size(self, key: KeyMetadata) -> KeySize:
-        location = locate_key(key.key)
+        location = self.named(locate_key(key.key))
         return KeySize(
             key=self._display_name(key.key),
             resource=location.resource,
@@ -274,6 +282,8 @@ class KeyspaceTally:
         )
 
     def _display_name(self, key: bytes) -> str:
+        if self.for_incidents and not is_object_key(key):
+            return f"{key_text(reported_prefix(key))}…"
         return hashed_text(key) if self.hashed else key_text(key)
 
     def orphans(self) -> tuple[Orphan, ...]:

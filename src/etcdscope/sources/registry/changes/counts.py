@@ -61,11 +61,13 @@ class _Key(Struct, gc=False):
 class ChangeCounts:
     """``prefixes``: those that the user selected. Plain keys are grouped one level below them.
 
+    ``for_incidents``: keys outside Kubernetes are named only by their prefixes.
     ``dropped_keys``: keys with few bytes were forgotten, so that some may be counted twice.
     """
 
-    def __init__(self, prefixes: Sequence[bytes]) -> None:
+    def __init__(self, prefixes: Sequence[bytes], *, for_incidents: bool = False) -> None:
         self.dropped_keys = False
+        self._for_incidents = for_incidents
         self._levels = max([_PREFIX_LEVELS, *(p.lstrip(b"/").count(b"/") + 1 for p in prefixes)])
         self._rows: dict[tuple[str, _Place], _Row] = {}
         self._keys: dict[bytes, _Key] = {}
@@ -114,7 +116,7 @@ class ChangeCounts:
 
     def summary(self, limit: int, name: Callable[[bytes], str]) -> ChangeSummary:
         """Return the counts, with at most ``limit`` entries in each list."""
-        keys = self._largest_keys(len(self._keys))
+        keys = [one for one in self._largest_keys(len(self._keys)) if self._may_name(one[0])]
         top_keys = {row: key for key, counts in reversed(keys) for row in counts.rows}
         rows = sorted(
             self._rows.values(), key=lambda r: (-r.bytes, -r.deletions, r.place, r.writer)
@@ -139,15 +141,19 @@ class ChangeCounts:
     def _largest_keys(self, limit: int) -> list[tuple[bytes, _Key]]:
         return nlargest(limit, self._keys.items(), key=lambda item: item[1].bytes)
 
+    def _may_name(self, key: bytes) -> bool:
+        return not self._for_incidents or places.is_object_key(key)
+
     def _row_of(self, key: bytes, writer: str) -> _Row:
         """With too many rows, new ones lose their namespace, and then their writer and resource."""
-        if places.is_kubernetes_key(key):
+        prefix_of = places.reported_prefix if self._for_incidents else places.key_prefix
+        if places.is_kubernetes_key(key) and self._may_name(key):
             resource, namespace, _ = name_of(key)
             place = _Place(resource, namespace, places.key_text(key[: key.rfind(b"/") + 1]))
         else:
-            place = _Place("", "", places.key_text(places.key_prefix(key, self._levels)))
+            place = _Place("", "", places.key_text(prefix_of(key, self._levels)))
         if (writer, place) not in self._rows and len(self._rows) >= _MAX_ROWS:
-            place = _Place(place.resource, "", places.key_text(places.key_prefix(key, 1)))
+            place = _Place(place.resource, "", places.key_text(prefix_of(key, 1)))
             if (writer, place) not in self._rows and len(self._rows) >= 2 * _MAX_ROWS:
                 writer, place = "", _Place("", "", "")
         if (row := self._rows.get((writer, place))) is None:

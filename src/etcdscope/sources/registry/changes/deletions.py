@@ -23,11 +23,13 @@ class DeletionLog:
     """The latest deletions, with the writes of their keys just before and after them.
 
     ``first``: the deletions after this revision are complete.
+    ``for_incidents``: keys outside Kubernetes are named only by their prefixes.
     ``overflowed``: earlier ones were dropped to bound the memory.
     """
 
-    def __init__(self, first: int) -> None:
+    def __init__(self, first: int, *, for_incidents: bool = False) -> None:
         self.first, self.overflowed = first, False
+        self._for_incidents = for_incidents
         self._changes: list[tuple[KeyChange, float]] = []
         self._open: set[bytes] = set()  # the keys that are deleted or being deleted
 
@@ -65,7 +67,9 @@ class DeletionLog:
         found = [one for one in find_bursts(losses, deletions, boundary=after) if one.last > after]
         largest = sorted(found, key=lambda one: (one.remaining, one.last))[-_MAX_BURSTS:]
         return tuple(
-            _describe(burst, times.get(burst.before + 1), self.first)
+            _describe(
+                burst, times.get(burst.before + 1), self.first, for_incidents=self._for_incidents
+            )
             for burst in sorted(largest, key=lambda one: one.last)
         )
 
@@ -81,7 +85,7 @@ def _without_managers(change: KeyChange) -> KeyChange:
     return KeyChange(change.key, change.revision, 1, 0, change.created, change.lease, marks)
 
 
-def _describe(burst: Burst, at: float | None, first: int) -> DeletionBurst:
+def _describe(burst: Burst, at: float | None, first: int, *, for_incidents: bool) -> DeletionBurst:
     keys = [one.key for one in burst.deletions]
     scopes: dict[str, set[str]] = {NAMESPACES: set(), CRDS: set()}
     for name in map(name_of, filter(places.is_kubernetes_key, keys)):
@@ -89,10 +93,12 @@ def _describe(burst: Burst, at: float | None, first: int) -> DeletionBurst:
             scopes[name.resource].add(name.name)
     namespaces, definitions = tuple(sorted(scopes[NAMESPACES])), tuple(sorted(scopes[CRDS]))
     common = commonprefix(keys) or b""  # noqa: RUF071 - keys are not paths
+    if for_incidents and not places.is_object_key(common):
+        common = places.reported_prefix(common)
     prefix = places.key_text(common[: common.rfind(b"/") + 1])
     usual_gap = (burst.last - burst.before) / len(keys)
     flags = _selection_flags(keys, prefix, namespaces, definitions)
-    command = f"etcdscope undelete {flags} --from-revision {burst.before} --latest-values"
+    command = f"etcdscope undelete {flags} --from-revision {burst.before}"
     return DeletionBurst(
         from_revision=burst.before,
         last_revision=burst.last,

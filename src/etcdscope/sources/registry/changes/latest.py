@@ -37,10 +37,11 @@ async def latest_changes(
     affordable = min(int(budget.bytes / _revision_bytes(window, last - oldest)), budget.revisions)
     recent = last - times.revision_at(now - _PERIOD_SECONDS)
     first = max(oldest, last - max(min(recent, affordable), _MIN_REVISIONS))
-    summarizer = ChangeSummarizer(ChangeQuery(hashed=True), first, times, now)
     tail = HistoryTail(reader, last)
     await tail.extend(first)
     await tail.read_context()
+    query = ChangeQuery(hashed=True, for_incidents=True)
+    summarizer = ChangeSummarizer(query, tail.first, times, now)
     summarizer.add(tail)
     return replace(summarizer.summary(_ROWS, now), oldest_revision=oldest)
 

@@ -35,8 +35,8 @@ class ChangeSummarizer:
         self._query, self._times, self._now = query, times, now
         self._selects_all = query.selection == KeySelection()
         self._after = max(first, query.from_revision, times.revision_at(query.since or 0.0))
-        self._counts = ChangeCounts(query.selection.prefixes)
-        self._deletions = DeletionLog(first)
+        self._counts = self._new_counts()
+        self._deletions = DeletionLog(first, for_incidents=query.for_incidents)
         # By key: its last write, and the object time at which its managers last changed.
         self._recent: dict[bytes, tuple[KeyChange, float]] = {}
         self._older: dict[bytes, tuple[KeyChange, float]] = {}
@@ -92,7 +92,11 @@ class ChangeSummarizer:
         self._after = max(self._after, revision)
         self._began_at, self._undated_until = 0.0, 0
         if self._counts:
-            self._counts = ChangeCounts(self._query.selection.prefixes)
+            self._counts = self._new_counts()
+
+    def _new_counts(self) -> ChangeCounts:
+        query = self._query
+        return ChangeCounts(query.selection.prefixes, for_incidents=query.for_incidents)
 
     def _take(self, change: KeyChange, at: float) -> None:
         key, writer = change.key, ""
