@@ -22,9 +22,10 @@ from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry.changes import cluster, scopes
+from etcdscope.sources.registry.changes import scopes
 from etcdscope.sources.registry.changes.cluster import HistoryScan
 from etcdscope.sources.registry.changes.times import RevisionTimes
+from etcdscope.sources.registry.reader import watch_limit
 from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab.access import caller_of, flags_of, security_of
 from etcdscope_lab.cluster import Lab, LabSpec
@@ -118,7 +119,6 @@ async def test_a_snapshot_and_a_watch_of_a_long_history_agree(lab, monkeypatch):
     await compact(lab)
     written = await put(lab, [b"/long/%d/%d" % (n % 3, n % 70) for n in range(2_100)])
     written += await put(lab, [b"/long/0/large"] * 3, VALUE * 50_000)
-    monkeypatch.setattr(cluster, "MAX_WATCHED_BYTES", 100)
 
     async def scan(user):
         async with caller_as(lab, user) as caller:
@@ -126,7 +126,9 @@ async def test_a_snapshot_and_a_watch_of_a_long_history_agree(lab, monkeypatch):
             scan = HistoryScan(reader=MemberReader.of(caller, SystemClock()), limit=500, **fields)
             return await scan.summary(lambda _, __: None)
 
-    from_snapshot, from_watch = await scan("root"), await scan("reader")
+    from_watch = await scan("reader")
+    monkeypatch.setattr(watch_limit, "MAX_WATCHED_BYTES", 100)
+    from_snapshot = await scan("root")
 
     assert (from_snapshot.of, from_watch.of) == ("the snapshot", "")
     assert (from_snapshot.writes, from_snapshot.bytes) == (2_103, written)

@@ -46,6 +46,9 @@ pytestmark = [
 ]
 
 
+EXACT = "--no-latest-values"
+
+
 def spec(**options):
     return LabSpec(**{"members": 1, "version": "3.5", "network": "loopback"} | options)
 
@@ -213,14 +216,16 @@ async def test_the_suggested_revision_is_that_of_the_accident_and_not_of_a_clean
 
     suggested = await undelete(*flags, "--dry-run")
     early = await undelete(*flags, f"--from-revision={revision - 2}", "--dry-run")
+    exact = await undelete(*flags, f"--from-revision={revision - 2}", EXACT, "--dry-run")
     await undelete(*flags, "--since=10m", "--yes")
 
     assert f"use --from-revision {revision}." in suggested["notes"][0]
     listed = [(one["from_revision"], one["keys"]) for one in suggested["deletions"]]
     assert listed == [(revision - 2, 1), (revision, 2)]
-    assert "add --latest-values" in early["warnings"][0]
-    assert "later value" in reasons(early, "missing")["/i/pw"]
-    assert list(reasons(early, "skipped")) == ["/i/late"]
+    assert list(reasons(early, "missing")) == ["/i/junk", "/i/late", "/i/pw"]
+    assert f"add {EXACT}" in early["notes"][-1]
+    assert "had a later value" in reasons(exact, "missing")["/i/pw"]
+    assert list(reasons(exact, "skipped")) == ["/i/late"]
     assert await stored(lab, b"/i/") == values
 
 
@@ -269,17 +274,60 @@ async def test_an_earlier_large_deletion_is_not_passed_over(lab):
 
 
 @pytest.mark.slow
-async def test_a_backup_that_is_older_than_a_rotation_gets_a_warning(lab, tmp_path):
-    await put(lab, {b"/k/pw": b"outdated"})
+async def test_a_backup_that_is_older_than_a_rotation_gives_the_last_value(lab, tmp_path):
+    await put(lab, {b"/k/pw": b"outdated", b"/k/early": b""})
+    revision = await delete_prefix(lab, b"/k/early")
     flags = ("--prefix=/k/", f"--from-snapshot={await save(lab, tmp_path)}", *flags_of(lab))
     values = await put(lab, {b"/k/pw": SECRET.encode()})
     await delete_prefix(lab, b"/k/")
 
-    warned = await undelete(*flags, "--dry-run")
-    await undelete(*flags, "--latest-values", "--yes")
-
-    assert "later value" in warned["warnings"][0]
+    await undelete(*flags, "--yes")
     assert await stored(lab, b"/k/") == values
+    values = await put(lab, {b"/k/pw": b"rotated again"})
+    await delete_prefix(lab, b"/k/")
+    await undelete(*flags, f"--from-revision={revision}", "--yes")
+    assert await stored(lab, b"/k/") == values | {b"/k/early": b""}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("words", "value"),
+    [
+        ([], b"last"),
+        pytest.param(["--latest-values"], b"last", marks=pytest.mark.nightly),
+        ([EXACT], b"first"),
+    ],
+)
+async def test_a_key_that_changed_between_two_deletions_returns_with_its_last_value(
+    lab, words, value
+):
+    prefix = b"/p%d/" % await revision_of(lab)
+    await put(lab, {prefix + b"a": b"first", prefix + b"b": b"first"})
+    revision = await delete_prefix(lab, prefix + b"a")
+    await put(lab, {prefix + b"b": b"last"})
+    await delete_prefix(lab, prefix + b"b")
+    flags = (f"--prefix={prefix.decode()}", f"--from-revision={revision}", *flags_of(lab))
+
+    await undelete(*flags, *words, "--yes")
+
+    assert await stored(lab, prefix) == {prefix + b"a": b"first", prefix + b"b": value}
+
+
+@pytest.mark.slow
+async def test_the_last_value_also_counts_long_after_a_large_deletion(lab):
+    values = await put(lab, numbered(b"/q/a/", 60) | {b"/q/b": b"first", b"/q/c": b"first"})
+    revision = await delete_prefix(lab, b"/q/a/")
+    values |= await put(lab, {b"/q/b": b"last", b"/q/a/000001": b"created again"})
+    await delete_prefix(lab, b"/q/b")
+    await delete_prefix(lab, b"/q/a/")
+    await lab.call("lease/grant", ID=9, TTL=600)
+    await kv(lab, "Put", key=b"/q/c", value=values.pop(b"/q/c"), lease=9)
+    await lab.call("lease/revoke", ID=9)
+
+    result = await undelete("--prefix=/q/", f"--from-revision={revision}", "--yes", *flags_of(lab))
+
+    assert await stored(lab, b"/q/") == values
+    assert list(reasons(result, "skipped")) == ["/q/c"]
 
 
 @pytest.mark.slow

@@ -16,13 +16,14 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
 from etcdscope.model.timeseries.window import Window
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry.changes.cluster import CONTEXT_REVISIONS, MAX_WATCHED_BYTES
+from etcdscope.sources.registry.changes.cluster import CONTEXT_REVISIONS
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes
 from etcdscope.sources.registry.reader.history import HistoryTail
 from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.sources.registry.reader.pace import IN_AGENT
+from etcdscope.sources.registry.reader.snapshot import NoSnapshotError, snapshot_of
 
 _LIMITS: Final = replace(IN_AGENT, rate=50e6)
 _MAX_CHANGES: Final = 120_000
@@ -30,6 +31,7 @@ _KEPT_SECONDS: Final = 60.0  # after the last request
 _ABANDONED_SECONDS: Final = 15.0  # a read ends this long after the last request
 _ANSWER_SECONDS: Final = 4.0
 _PAUSE_SECONDS: Final = 1.0  # between two reads, however many requests there are
+_SNAPSHOT_PAUSE_SECONDS: Final = 300.0
 _ROWS: Final = 200
 _CHANGES_PER_TURN: Final = 300  # occupy the event loop for some milliseconds
 _STILL_READING: Final = "The agent is still reading."
@@ -49,6 +51,8 @@ class RecentChanges:
         self._deadline: asyncio.Timeout | None = None  # of the current read
         self._periods: set[float | None] = set()  # the starts of those that are asked for
         self._endpoint, self._oldest, self._read_at = "", 0, 0.0
+        self._is_too_long = False  # the tail reaches as far back as a watch may
+        self._snapshot_due, self._no_snapshot = 0.0, ""
 
     async def summary(self, query: ChangeQuery) -> ChangeSummary:
         """Return what has been read after a few seconds. Errors: EtcdError."""
@@ -81,8 +85,8 @@ class RecentChanges:
             return ""
         return (
             f"The agent reads only the revisions after {count(tail.first)}. The command etcdscope"
-            " registry changes reads the older ones too."
-        )
+            f" registry changes reads the older ones too. {self._no_snapshot}"
+        ).rstrip()
 
     def _start_of(self, since: float | None) -> int:
         return max(self._oldest, self.times.revision_at(since or 0.0))
@@ -91,13 +95,17 @@ class RecentChanges:
         """Return the revision to read back to; None if the period or a limit is reached."""
         start = self._start_of(since)
         context = min(tail.last - start, CONTEXT_REVISIONS)
-        revision_bytes = max(tail.expected_bytes(tail.last - 1), 1.0)
-        affordable = min(MAX_REVISIONS_BACK, int(MAX_WATCHED_BYTES / revision_bytes))
         # Each step costs a whole scan, which a few more revisions at the limit are not worth.
-        is_full = 2 * _size(tail) > _MAX_CHANGES or tail.last - tail.first >= 0.9 * affordable
-        if tail.first <= start or is_full or tail.reaches(since):
+        is_full = (
+            2 * _size(tail) > _MAX_CHANGES or tail.last - tail.first >= 0.9 * MAX_REVISIONS_BACK
+        )
+        must_wait = self._is_too_long and time.monotonic() < self._snapshot_due
+        if tail.first <= start or is_full or must_wait or tail.reaches(since):
             return None
-        return tail.next_step(max(self._oldest, start - context, tail.last - affordable), since)
+        return tail.next_step(max(self._floor(tail), start - context), since)
+
+    def _floor(self, tail: HistoryTail) -> int:
+        return max(self._oldest, tail.last - MAX_REVISIONS_BACK)
 
     async def _wait_for_update(self) -> None:
         if self._task is None or self._task.done():
@@ -155,10 +163,11 @@ class RecentChanges:
         last, read_at = await reader.current_revision(), time.time()
         oldest = await reader.oldest_revision(last, max(self._oldest - 1, 0))
         tail = self._tail
-        if tail is None or not max(oldest, last - MAX_REVISIONS_BACK) <= tail.last <= last:
+        floor = max(oldest, last - MAX_REVISIONS_BACK)
+        if tail is None or tail.last < floor or not await tail.can_advance(last):
             # After a restore, the history may reach further back than before.
             oldest = await reader.oldest_revision(last)
-            tail = HistoryTail(reader, last)
+            tail, self._is_too_long = HistoryTail(reader, last), False
         await tail.advance(last)
         self._tail, self._oldest, self._read_at = tail, oldest, read_at
         while len(tail.parts) > 1 and _size(tail) > _MAX_CHANGES:
@@ -167,11 +176,25 @@ class RecentChanges:
         try:
             for since in periods:
                 while first := self._next_step(tail, since):
-                    await tail.extend(first)
+                    if not await tail.extend(first) and self._next_step(tail, since):
+                        await self._extend_from_snapshot(reader, tail)
         except EtcdError as error:
             if COMPACTED not in error.code:  # the next update finds the new start of the history
                 raise
         await tail.read_context()
+
+    async def _extend_from_snapshot(self, reader: MemberReader, tail: HistoryTail) -> None:
+        """Take all that the agent may hold from it, so that a longer period needs no other one."""
+        if time.monotonic() >= self._snapshot_due:
+            self._no_snapshot = ""
+            try:
+                async with snapshot_of(reader) as file:
+                    await tail.extend_from(file, self._floor(tail), _MAX_CHANGES // 2 - _size(tail))
+            except NoSnapshotError as error:
+                self._no_snapshot = str(error)
+            finally:
+                self._snapshot_due = time.monotonic() + _SNAPSHOT_PAUSE_SECONDS
+        self._is_too_long = True
 
 
 def _size(tail: HistoryTail) -> int:

@@ -1,7 +1,7 @@
 """Finds the accident among the deletions of a history, and what belongs to it."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Self
 
@@ -56,18 +56,6 @@ class Accident:
         large = (one for one in earlier if 2 * one.remaining > len(chosen.deletions))
         return max(large, key=lambda one: one.remaining, default=None)
 
-    def written_after(self, revision: int, selects: Callable[[bytes], bool]) -> Iterator[Deletion]:
-        """Yield the deletions of selected keys whose last value is newer than the revision.
-
-        Of several deletions of a key, that is the last one up to the end of the accident.
-        """
-        end = self.chosen.last if self.chosen else self.history.last
-        relevant: dict[bytes, Deletion] = {}
-        for one in self.history.deletions:
-            if one.written > revision and one.began <= end and not one.leased and selects(one.key):
-                relevant[one.key] = one
-        yield from relevant.values()
-
     def taken_once(self) -> set[bytes]:
         """Return the keys of the accident, without those that come and go, as a lock does."""
         deletions = Counter(one.key for one in (self.chosen.deletions if self.chosen else ()))
@@ -91,9 +79,7 @@ class Accident:
 def suggestion(burst: Burst) -> str:
     first, keys = burst.before + 1, len(burst.deletions)
     when = f"revision {first}" if first == burst.last else f"the revisions {first} to {burst.last}"
-    rewritten = any(one.written > burst.before for one in burst.deletions)
     return (
         f"The last large deletion took {count(keys)} of the selected keys, at {when}. To start from"
-        f" the moment before it, use --from-revision {burst.before}"
-        f"{' --latest-values' if rewritten else ''}."
+        f" the moment before it, use --from-revision {burst.before}."
     )

@@ -44,8 +44,8 @@ def command_line(words: Iterable[str | bytes]) -> str:
 
 
 def _command(request: UndeleteRequest, revision: int, selection: Sequence[str | bytes]) -> str:
-    latest = ("--latest-values",) if request.latest_values else ()
-    source = ("--from-revision", str(revision), *latest)
+    exact = () if request.latest_values else ("--no-latest-values",)
+    source = ("--from-revision", str(revision), *exact)
     return command_line(("etcdscope", "undelete", *selection, *source, *request.flags))
 
 

@@ -1,6 +1,7 @@
 """The keys of an earlier revision. Their values stay on disk until they are needed."""
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -11,6 +12,7 @@ from etcdscope.sources.registry import envelopes, places
 from etcdscope.sources.registry.key_set import KeySet
 
 Progress = Callable[[int, int], None]  # done, total
+ShowProgress = Callable[[str, str], AbstractContextManager[Progress]]  # what is done, and its unit
 
 
 class OldKey(Struct, frozen=True, gc=False):

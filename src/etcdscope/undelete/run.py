@@ -5,7 +5,7 @@ The cluster is the only state, so a run that was killed needs no saved position.
 
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, closing
+from contextlib import AbstractContextManager, AsyncExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
@@ -27,7 +27,6 @@ from etcdscope.undelete.guard import ClusterGuard, stored_bytes
 from etcdscope.undelete.next_steps import next_steps
 from etcdscope.undelete.old_keys import OldKeys, Progress
 from etcdscope.undelete.source import KeySource
-from etcdscope.undelete.spool import ValueSpool
 from etcdscope.undelete.target import KeyGroup, Ledger, UndeleteTarget
 
 SAVE_HISTORY: Final = (
@@ -76,19 +75,19 @@ class UndeleteRun:
 
     async def run(self) -> UndeleteResult:
         try:
-            with closing(ValueSpool()) as spool:
-                return await self._run(spool)
+            async with AsyncExitStack() as stack:
+                return await self._run(stack)
         except (UndeleteError, EtcdError, KubernetesError) as error:
             status = OperationStatus.FAILED if self._writing else _status_before_writing(error)
             return self._result(status, str(error))
 
-    async def _run(self, spool: ValueSpool) -> UndeleteResult:
+    async def _run(self, stack: AsyncExitStack) -> UndeleteResult:
         ledger = self.ledger
         if self.guard:
             await self.guard.refresh()
         elif not self.request.export:
             ledger.warnings.append("etcd's quota and alarms cannot be checked from here.")
-        old = self._old = await self._source.read(spool)
+        old = self._old = await self._source.read(stack)
         groups = await self.target.plan(old)
         self._source.report_later_values()
         ledger.outside = sorted(set(ledger.outside).difference(ledger.outcomes, ledger.identical))
@@ -99,6 +98,7 @@ class UndeleteRun:
         )
         if self.request.export:
             return await self._export(old, Path(self.request.export))
+        self._source.require_last_values()
         if not groups:
             return self._without_actions(old)
         needed_bytes = sum(stored_bytes(key) for group in groups for key in group.keys)

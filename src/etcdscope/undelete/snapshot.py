@@ -1,6 +1,6 @@
 """Reads the keys of one revision from a snapshot, and the deletions in its history."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import AsyncIterator, Collection, Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import compress, islice
@@ -11,11 +11,26 @@ from google.protobuf.message import DecodeError
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.proto import Message, message
-from etcdscope.sources.registry.deletion_history import Decrypt, DeletionCollector, DeletionHistory
+from etcdscope.runtime.threads import in_thread
+from etcdscope.sources.registry.deletion_history import (
+    Decrypt,
+    Deletion,
+    DeletionCollector,
+    DeletionHistory,
+)
 from etcdscope.sources.registry.key_set import KeySet
 from etcdscope.sources.registry.offline import revisions_of
 from etcdscope.undelete.errors import UndeleteError
-from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, add_new, old_key
+from etcdscope.undelete.old_keys import (
+    KeyFilter,
+    OldKey,
+    OldKeys,
+    Progress,
+    ShowProgress,
+    add_new,
+    old_key,
+)
+from etcdscope.undelete.target import UndeleteTarget
 
 _BATCH_KEYS: Final = 4096
 _KeyValue: Final = type(message("PutResponse")().prev_kv)
@@ -26,8 +41,8 @@ def member_ids(file: BoltFile) -> set[str]:
     return {entry.key.decode(errors="replace") for entry in file.bucket(b"members")}
 
 
-def require_intact(file: BoltFile) -> None:
-    if file.intact() is False:
+async def require_intact(file: BoltFile) -> None:
+    if await in_thread(file.intact) is False:
         raise _damaged(file, "its checksum is wrong")
 
 
@@ -39,8 +54,25 @@ def read_snapshot(
         return _read(file, revision, wanted, decrypt, progress)
 
 
-def read_versions(file: BoltFile, versions: Collection[tuple[bytes, int]]) -> Iterator[Message]:
-    """Yield the KeyValues with these keys and mod_revisions. Errors: UndeleteError."""
+async def read_file(
+    file: BoltFile,
+    revision: int | None,
+    wanted: KeyFilter,
+    target: UndeleteTarget,
+    show: ShowProgress,
+) -> tuple[OldKeys, DeletionHistory]:
+    """Run ``read_snapshot`` in a thread, so that a signal can end it."""
+    with show("reading", "bytes") as progress:
+        return await in_thread(
+            partial(read_snapshot, file, revision, wanted, target.decrypted, progress)
+        )
+
+
+async def last_values(file: BoltFile, deletions: Collection[Deletion]) -> AsyncIterator[Message]:
+    """Yield the KeyValue that each deletion removed. Errors: UndeleteError."""
+    if not deletions:
+        return
+    versions = {(one.key, one.written) for one in deletions}
     revisions = {revision for _, revision in versions}
     oldest = min(revisions)
     with _reading(file):

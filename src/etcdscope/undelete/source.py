@@ -1,46 +1,37 @@
 """Chooses the revision, reads its keys, and checks them against what the history has after it."""
 
-from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AsyncExitStack, closing
 from dataclasses import dataclass, field
 from typing import Final
 
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.proto import Message
 from etcdscope.model.commands.undelete import DeletionCandidate, KeyState, UndeleteRequest
 from etcdscope.model.text.formatting import clock, count, day, elapsed
-from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.registry.bursts import last_large
-from etcdscope.sources.registry.deletion_history import (
-    Deletion,
-    DeletionHistory,
-    DeletionSearch,
-)
-from etcdscope.sources.registry.reader.events import MAX_REVISIONS
-from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.deletion_history import DeletionHistory
+from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.undelete.accident import Accident, suggestion
 from etcdscope.undelete.errors import UndeleteError, UnknownStateError
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
 from etcdscope.undelete.history import USE_SNAPSHOT, read_history
-from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, old_key
+from etcdscope.undelete.later_values import LaterValues
+from etcdscope.undelete.live_history import LiveHistory
+from etcdscope.undelete.old_keys import KeyFilter, OldKeys, ShowProgress
 from etcdscope.undelete.origin import is_same_cluster
-from etcdscope.undelete.snapshot import read_snapshot, read_versions, require_intact
+from etcdscope.undelete.snapshot import last_values, read_file, require_intact
 from etcdscope.undelete.spool import ValueSpool
 from etcdscope.undelete.target import Ledger, UndeleteTarget
 
-# The start of a burst is certain only with this many revisions before it, and as many as it lasts.
-_QUIET_REVISIONS: Final = 5_000
 # Kubernetes renews its leases every ten seconds, so the newest time is normally younger.
 _USUAL_CLOCK_LAG_SECONDS: Final = 60.0
 _NO_TIMES: Final = (
-    "The history has no times, since only Kubernetes objects record them. All of it was searched,"
-    " so the deletion may be older than --since."
+    "The history has no times, since only Kubernetes objects record them, so the deletion may be"
+    " older than --since."
 )
-_CREATED_LATER: Final = "It was created after that revision. To create it, add --latest-values."
-_HAD_LATER_VALUE: Final = "It had a later value when it was deleted."
-_IS_LATER_VALUE: Final = "This is the value that it had when it was deleted, after that revision."
+_ONLY_SNAPSHOT: Final = (
+    "Without a direct connection to etcd, values that were written after the snapshot are unknown."
+)
 
 
 @dataclass(kw_only=True)
@@ -55,92 +46,93 @@ class KeySource:
     guard: ClusterGuard | None
     target: UndeleteTarget
     ledger: Ledger
-    progress: Callable[[str, str], AbstractContextManager[Progress]]
+    progress: ShowProgress
     now: float
     notes: list[str] = field(default_factory=list, init=False)
     candidates: tuple[DeletionCandidate, ...] = field(default=(), init=False)
     blind: str = field(default="", init=False)
     outside_revision: int | None = field(default=None, init=False)
-    _later: dict[bytes, OldKey] = field(default_factory=dict, init=False)
-    _created_later: set[bytes] = field(default_factory=set, init=False)
+    _live: LiveHistory = field(init=False)
+    _later: LaterValues = field(init=False)
+    # Why a part of etcd's history was not searched, and the keys deleted in the other part.
+    _unsearched: str = field(default="", init=False)
+    _searched_keys: set[bytes] = field(default_factory=set, init=False)
 
-    async def read(self, spool: ValueSpool) -> OldKeys:
-        """Errors: UndeleteError, EtcdError, KubernetesError."""
+    async def read(self, stack: AsyncExitStack) -> OldKeys:
+        """``stack``: keeps the values. Errors: UndeleteError, EtcdError, KubernetesError."""
+        spool = stack.enter_context(closing(ValueSpool()))
+        self._live = LiveHistory(
+            reader=self._reader, target=self.target, progress=self.progress, stack=stack
+        )
         if self.snapshot:
             old = await self._from_snapshot(self.snapshot, spool)
         else:
             old = await self._from_history(spool)
-        if self.request.latest_values and self._later:
-            keys = {one.key: one for one in old.keys} | self._later
-            old.keys, value_of = [keys[key] for key in sorted(keys)], old.value_of
-            old.value_of = lambda one: (
-                spool.read(one.offset, one.length) if one.key in self._later else value_of(one)
-            )
+        if self.request.latest_values:
+            self._later.apply()
         return old
 
     def report_later_values(self) -> None:
-        """Call this when the keys are planned. An outdated value would never be overwritten."""
-        planned = [key for key in self._later if self.ledger.state_of(key) is KeyState.MISSING]
-        for key in planned:
-            self.ledger.remark(
-                key, _IS_LATER_VALUE if self.request.latest_values else _HAD_LATER_VALUE
-            )
-        if self.request.latest_values:
+        """Call this when the keys are planned."""
+        self.notes += self._later.report(self.ledger)
+
+    def require_last_values(self) -> None:
+        """Refuse to create a value that may be outdated, since no later run would replace it."""
+        if not (self._unsearched and self.request.latest_values):
             return
-        for key in sorted(self._created_later - self.ledger.outcomes.keys()):
-            self.ledger.set(key, KeyState.SKIPPED, _CREATED_LATER)
-        if planned:
-            self.ledger.warnings.append(
-                f"{count(len(planned))} of the keys to create had a later value when they were"
-                " deleted. Unless that value was wrong, add --latest-values: no later run replaces"
-                " what this one creates."
+        if unknown := set(self.ledger.keys_in(KeyState.MISSING)) - self._searched_keys:
+            raise UndeleteError(
+                f"The last value of {count(len(unknown))} of the keys to create is unknown."
+                f" {self._unsearched} To accept values that may be older, add --no-latest-values."
             )
 
     async def _from_history(self, spool: ValueSpool) -> OldKeys:
         reader, accident, revision = self._reader(), None, self.request.revision or 0
         if self.request.since is not None:
-            history = await self._live_history_since(self.request.since)
+            history = await self._live.since(self.request.since)
+            if shortfall := self._live.shortfall(history):
+                self.ledger.warnings.append(shortfall)
             accident, revision = self._search(history, self.request.since)
             if lag := self._clock_lag(history, self.now, accident):
-                history = await self._live_history_since(self.request.since - lag)
+                history = await self._live.since(self.request.since - lag)
                 self._doubt_the_clocks(history, self.request.since, lag)
         wanted = await self.target.key_filter()
-        with self.progress("reading", "keys") as progress:
-            old = await read_history(reader, revision, wanted, spool, progress)
+        if accident and accident.chosen and (file := self._live.snapshot):
+            old, _ = await read_file(file, revision, wanted, self.target, self.progress)
+        else:
+            with self.progress("reading", "keys") as progress:
+                old = await read_history(reader, revision, wanted, spool, progress)
+        self._later = LaterValues(old, self.target, spool)
         if not old.incomplete:
-            await self._check_live_history(old, spool, accident)
+            await self._check_live_history(old, old.revision, accident)
         return old
 
     async def _from_snapshot(self, file: BoltFile, spool: ValueSpool) -> OldKeys:
-        await in_thread(lambda: require_intact(file))
+        await require_intact(file)
         accident, revision = None, self.request.revision
         if self.request.since is not None:
-            _, history = await self._read_file(file, None, KeyFilter(()))
+            _, history = await read_file(file, None, KeyFilter(()), self.target, self.progress)
             accident, revision = self._search(history, self.request.since)
             if lag := self._clock_lag(history, min(file.path.stat().st_mtime, self.now), accident):
                 self._doubt_the_clocks(history, self.request.since, lag)
-        old, history = await self._read_file(file, revision, await self.target.key_filter())
+        wanted = await self.target.key_filter()
+        old, history = await read_file(file, revision, wanted, self.target, self.progress)
         is_ours = await is_same_cluster(file, old, self.target, self.guard)
         if not is_ours:
             self._allow_other_cluster(file)
         if accident is None:
             accident = Accident.find(history, self.target.is_loss, old.revision)
             self._suggest(accident, old.revision)
-        if later := list(accident.written_after(old.revision, self.target.selects)):
-            versions = {(one.key, one.written) for one in later}
-            await self._keep_later(_each(read_versions(file, versions)), accident, old, spool)
+        later = self._later = LaterValues(old, self.target, spool)
+        await later.keep(last_values(file, later.outdating(history, accident.taken_once())))
         await self._name_outside(accident)
-        if is_ours and not accident.chosen and self.guard and self.guard.connect:
-            del accident, history  # the next history needs their memory
-            await self._check_live_history(old, spool, None)
+        saved_at, has_accident = history.last, accident.chosen is not None
+        del accident, history  # the next history needs their memory
+        if is_ours and self.guard and self.guard.connect:
+            await self._check_live_history(old, saved_at, None, only_values=has_accident)
+        elif is_ours and self.request.latest_values and not has_accident:
+            self.ledger.warnings.append(_ONLY_SNAPSHOT)
         return old
-
-    async def _read_file(
-        self, file: BoltFile, revision: int | None, wanted: KeyFilter
-    ) -> tuple[OldKeys, DeletionHistory]:
-        decrypt = self.target.decrypted
-        with self.progress("reading", "bytes") as progress:
-            return await in_thread(lambda: read_snapshot(file, revision, wanted, decrypt, progress))
 
     def _allow_other_cluster(self, file: BoltFile) -> None:
         doubt = f"{file.path} seems to be a snapshot of another cluster."
@@ -155,30 +147,6 @@ class KeySource:
         if self.guard is None:
             raise UnknownStateError(NO_CONNECTION)
         return self.guard.reader()
-
-    def _deletions(self) -> DeletionSearch:
-        return DeletionSearch(self._reader(), self.target.decrypted)
-
-    async def _live_history(self, after: int) -> DeletionHistory:
-        with self.progress("searching", "revisions") as progress:
-            history = await self._deletions().after(after, progress)
-        if history.first > max(after, 1):
-            selected = (one for one in history.deletions if self.target.selects(one.key))
-            await self._deletions().add_last_writes(history.first, selected)
-        return history
-
-    async def _live_history_since(self, since: float) -> DeletionHistory:
-        def began_earlier(history: DeletionHistory) -> bool:
-            start = history.revision_before(since) or 0
-            burst = Accident.find(history, self.target.is_loss, start).chosen
-            if burst is None:
-                return False
-            return burst.before - history.first < max(burst.last - burst.before, _QUIET_REVISIONS)
-
-        with self.progress("searching", "revisions") as progress:
-            return await self._deletions().since(
-                since, self.target.selects, began_earlier, progress
-            )
 
     def _search(self, history: DeletionHistory, since: float) -> tuple[Accident, int]:
         """Return the revision before the accident, or else the one of that time."""
@@ -250,66 +218,51 @@ class KeySource:
             self.notes.append(suggestion(burst))
 
     async def _check_live_history(
-        self, old: OldKeys, spool: ValueSpool, accident: Accident | None
+        self, old: OldKeys, after: int, accident: Accident | None, *, only_values: bool = False
     ) -> None:
+        """Search the revisions ``after`` one for later values, and for deletions of other keys.
+
+        ``only_values``: the accident was found in a snapshot.
+        """
+        live, later = self._live, self._later
         try:
-            if accident is None:
-                history = await self._live_history(old.revision)
+            history = accident.history if accident else await live.after(after)
+            if accident is None and (shortfall := live.shortfall(history)):
+                self._note_unsearched(shortfall, {one.key for one in history.deletions})
+            if history.first > max(old.revision, 1):
+                deletions = history.deletions
+                ours = (d for d in deletions if later.has(d.key) or self.target.selects(d.key))
+                await live.add_last_writes(history, ours)
+            if accident is None and not only_values:
                 accident = Accident.find(history, self.target.is_loss, old.revision)
                 if not self.snapshot:
                     self._suggest(accident, old.revision)
-                if history.last - history.first >= MAX_REVISIONS:
-                    self.ledger.warnings.append(
-                        f"Only the last {count(MAX_REVISIONS)} revisions were searched for later"
-                        " values, and for deletions outside the selection."
-                    )
-            later = accident.written_after(old.revision, self.target.selects)
-            await self._keep_later(self._last_values(later), accident, old, spool)
-            await self._name_outside(accident, leases_unknown=True)
+            taken = accident.taken_once() if accident else ()
+            await later.keep(live.last_values(later.outdating(history, taken)))
+            if accident:
+                await self._name_outside(accident, is_live=True)
         except EtcdError as error:
-            # The run goes on, since after a compaction it has the only copy of the values.
             problem = (
                 "etcd's history could not be searched for later values, and for deletions outside"
                 f" the selection: {error.detail}"
             )
-            if self.request.latest_values:
-                old.incomplete = problem
+            if COMPACTED in error.code and self.request.latest_values and not self.snapshot:
+                old.incomplete = (
+                    problem  # the run goes on, since it has the only copy of the values
+                )
             else:
-                self.ledger.warnings.append(problem)
+                self._note_unsearched(problem, set())
 
-    async def _last_values(self, deletions: Iterable[Deletion]) -> AsyncIterator[Message]:
-        by_revision = defaultdict[int, list[bytes]](list)
-        for one in deletions:
-            by_revision[one.began - 1].append(one.key)
-        for revision, keys in by_revision.items():
-            async for pair in self._reader().pairs(sorted(keys), revision):
-                yield pair
+    def _note_unsearched(self, why: str, searched_keys: set[bytes]) -> None:
+        self._unsearched, self._searched_keys = why, searched_keys
+        self.ledger.warnings.append(why)
 
-    async def _keep_later(
-        self, pairs: AsyncIterator[Message], accident: Accident, old: OldKeys, spool: ValueSpool
-    ) -> None:
-        known: dict[bytes, OldKey] | None = None
-        taken: set[bytes] = set()
-        async for pair in pairs:
-            if known is None:
-                known, taken = {one.key: one for one in old.keys}, accident.taken_once()
-            key, value = pair.key, pair.value
-            if (earlier := known.get(key)) is None:
-                if key not in taken:
-                    continue
-                self._created_later.add(key)
-            elif hash(value) == earlier.digest or self.target.is_same(
-                key, old.value_of(earlier), value
-            ):
-                continue
-            self._later[key] = old_key(pair, *spool.append(value))
-
-    async def _name_outside(self, accident: Accident, *, leases_unknown: bool = False) -> None:
-        deletions: Sequence[Deletion] = accident.outside(self.target.selects)
+    async def _name_outside(self, accident: Accident, *, is_live: bool = False) -> None:
+        deletions = accident.outside(self.target.selects)
         if not deletions:
             return
-        if leases_unknown:
-            await self._deletions().add_last_writes(accident.history.first, deletions)
+        if is_live:  # a watch does not show whether a deleted key had a lease
+            await self._live.add_last_writes(accident.history, deletions)
         missing = {one.key: one.began for one in deletions if not one.leased}
         if self.guard and self.guard.connect:
             async for pair in self._reader().pairs(sorted(missing)):
@@ -334,8 +287,3 @@ def _may_be_older(accident: Accident) -> bool:
     """Return whether the first burst is no further from the start of the history than it lasts."""
     burst, first = accident.bursts[0], accident.history.first
     return first > 1 and burst.before - first < burst.last - burst.before - 1
-
-
-async def _each(pairs: Iterable[Message]) -> AsyncIterator[Message]:
-    for pair in pairs:
-        yield pair

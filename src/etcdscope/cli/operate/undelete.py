@@ -49,17 +49,17 @@ def undelete(
         str | None,
         Parameter(
             help="Find the last large deletion since this time, e.g. 10m or 14:30, and start from"
-            " the moment before it began. Implies --latest-values."
+            " the moment before it began."
         ),
     ] = None,
     latest_values: Annotated[
         bool,
         Parameter(
-            help="If a key was written after the revision, use the value that it had when it was"
-            " deleted.",
-            negative="",
+            help="Give each key the value that it had when it was last deleted. With"
+            " --no-latest-values, it gets its value of exactly that revision or snapshot.",
+            negative="--no-latest-values",
         ),
-    ] = False,
+    ] = True,
     export: Annotated[
         Path | None,
         Parameter(
@@ -93,8 +93,9 @@ def undelete(
     """Create deleted keys or Kubernetes objects again, from etcd's history or from a snapshot.
 
     Compares the selected keys with what they were then, asks for confirmation, creates the missing
-    ones and reads them back. Never overwrites or deletes anything, and prints no value. Kubernetes
-    objects go through the API server: --namespace, --resource and --name imply --kubernetes.
+    ones with their last values and reads them back. Never overwrites or deletes anything, and
+    prints no value. Kubernetes objects go through the API server: --namespace, --resource and
+    --name imply --kubernetes.
 
     Exit codes: 0 all keys have their old values or are skipped, 2 refused or something is left to
     do, 3 could not evaluate.
@@ -121,7 +122,7 @@ def undelete(
         selection=_required(select.selection()),
         revision=from_revision,
         since=None if since is None else _past_moment(since),
-        latest_values=latest_values or since is not None,
+        latest_values=latest_values,
         export=str(expand_path(export)) if export else None,
         flags=(*_flag_words(repeated), *cluster.impersonation.flags),
         kubectl_flags=(

@@ -27,7 +27,7 @@ class UndeleteRequest(Struct, frozen=True, kw_only=True):
 
     ``revision``: None selects the last revision of the snapshot, unless ``since`` is set.
     ``since``: the Unix time after which to search for the deletion.
-    ``latest_values``: take the value that a key had when it was deleted, even after ``revision``.
+    ``latest_values``: take the value that a key had when it was last deleted, not at ``revision``.
     ``export``: write the old values to this directory, and create nothing.
     ``flags``, ``kubectl_flags``: those that a suggested command must repeat to reach the same data.
     ``quota_bytes``: used if the members do not report their quota.
@@ -36,7 +36,7 @@ class UndeleteRequest(Struct, frozen=True, kw_only=True):
     selection: KeySelection
     revision: int | None = None
     since: float | None = None
-    latest_values: bool = False
+    latest_values: bool = True
     export: str | None = None
     flags: tuple[str, ...] = ()
     kubectl_flags: tuple[str, ...] = ()

@@ -14,7 +14,7 @@ from etcdscope.etcd.proto import Message
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.object_marks import WriteMarks, marks_of
 from etcdscope.sources.registry.reader.change import KeyChange
-from etcdscope.sources.registry.reader.events import MAX_REVISIONS, Progress, no_progress
+from etcdscope.sources.registry.reader.events import Progress, no_progress
 from etcdscope.sources.registry.reader.history import HistoryTail
 from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 
@@ -47,11 +47,14 @@ class DeletionHistory:
     """The deletions after revision ``first`` and up to ``last``, in the order of their ends.
 
     Plain etcd records no times. Under Kubernetes, they come from the objects that were written.
+
+    ``too_long``: the search had to go further back than a watch may.
     """
 
     first: int
     last: int
     deletions: list[Deletion] = field(default_factory=list)
+    too_long: bool = False
     _revisions: list[int] = field(default_factory=list)
     _times: list[float] = field(default_factory=list)
 
@@ -129,18 +132,27 @@ class DeletionSearch:
     """Collects the deletions of a running member, from the newest backwards. Errors: EtcdError.
 
     ``keys_only``: whether the member tells the lease of a key without its value.
+    ``partly``: read the newest part of a history that is too long, as no snapshot will follow.
     """
 
     def __init__(
-        self, reader: MemberReader, decrypt: Decrypt | None = None, *, keys_only: bool = False
+        self,
+        reader: MemberReader,
+        decrypt: Decrypt | None = None,
+        *,
+        keys_only: bool = False,
+        partly: bool = True,
     ) -> None:
         self._reader, self._decrypt, self._keys_only = reader, decrypt, keys_only
+        self._partly = partly
 
     async def after(self, revision: int, progress: Progress = no_progress) -> DeletionHistory:
-        """Read as much of the history after a revision as etcd has and can bear."""
+        """Read as much of the history after a revision as etcd has and a watch may load."""
         tail, floor = await self._begin(revision)
-        await tail.extend(floor, progress)
-        return _deletions_of(tail)
+        is_whole = await tail.extend(floor, progress, partly=self._partly)
+        history = _deletions_of(tail)
+        history.too_long = not is_whole
+        return history
 
     async def since(
         self,
@@ -152,18 +164,27 @@ class DeletionSearch:
         """Read back to a time, and further while the deletion that is sought ``began_earlier``."""
         tail, floor = await self._begin(0)
         while True:
+            first, fits = tail.next_step(floor, None if tail.reaches(at) else at), True
+            # With times, a step is only a guess, and a part of it may be enough.
+            partly = self._partly or tail.is_dated or not tail.parts
             try:
-                await tail.extend(tail.next_step(floor, None if tail.reaches(at) else at), progress)
+                fits = await tail.extend(first, progress, partly=partly)
             except EtcdError as error:
                 if COMPACTED not in error.code or not tail.parts:
                     raise
                 floor = await self._reader.oldest_revision(tail.last, floor)
-            if tail.first > floor and not tail.reaches(at):
+            is_early_enough = tail.reaches(at)
+            if fits and tail.first > floor and not is_early_enough:
                 continue
             history = _deletions_of(tail)
             selected = (one for one in history.deletions if selects(one.key))
             under_way = await self.add_last_writes(history.first, selected)
-            if tail.first <= floor or not (under_way or began_earlier(history)):
+            if tail.first <= floor or (
+                is_early_enough and not (under_way or began_earlier(history))
+            ):
+                return history
+            if not fits:
+                history.too_long = True
                 return history
 
     async def add_last_writes(self, first: int, deletions: Iterable[Deletion]) -> bool:
@@ -174,16 +195,16 @@ class DeletionSearch:
         unknown = {one.key: one for one in deletions if not one.written}
         under_way = False
         async for pair in self._reader.pairs(sorted(unknown), first, keys_only=self._keys_only):
-            one, marks = unknown[pair.key], _marks_of(pair, self._decrypt)
+            one = unknown[pair.key]
             one.created, one.written = pair.create_revision, pair.mod_revision
             one.leased = bool(pair.lease)
-            under_way = under_way or marks.is_terminating or marks.is_uninstalling
+            under_way = under_way or is_being_deleted(pair, self._decrypt)
         return under_way
 
     async def _begin(self, after: int) -> tuple[HistoryTail, int]:
         """Return an empty history, and the oldest revision to which it may be extended."""
         last = await self._reader.current_revision()
-        floor = await self._reader.oldest_revision(last, max(after, last - MAX_REVISIONS, 1) - 1)
+        floor = await self._reader.oldest_revision(last, min(max(after, 1), last) - 1)
         return HistoryTail(self._reader, last, self._write_of), floor
 
     def _write_of(self, pair: Message) -> KeyChange:
@@ -205,6 +226,11 @@ def _deletions_of(tail: HistoryTail) -> DeletionHistory:
         else:
             collector.deleted(one.key, one.revision)
     return collector.history()
+
+
+def is_being_deleted(pair: Message, decrypt: Decrypt | None) -> bool:
+    marks = _marks_of(pair, decrypt)
+    return marks.is_terminating or marks.is_uninstalling
 
 
 def _marks_of(pair: Message, decrypt: Decrypt | None) -> WriteMarks:

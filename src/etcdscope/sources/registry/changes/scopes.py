@@ -25,6 +25,8 @@ from etcdscope.sources.registry.envelopes import ENCRYPTED_PREFIX
 from etcdscope.sources.registry.object_marks import marks_of
 from etcdscope.sources.registry.places import key_text
 from etcdscope.sources.registry.reader.events import watch_error
+from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.reader.watch_limit import WatchLimit
 
 _ROOTS: Final = (b"/registry/", b"/kubernetes.io/")
 _NAMESPACES: Final = b"namespaces/"
@@ -35,8 +37,9 @@ _SILENCE_SECONDS, _PROGRESS_SECONDS = STEADY_SCRAPE_SECONDS, 5.0
 _RECONNECT_SECONDS: Final = 2.0
 # After a refusal, and in a cluster without Kubernetes, the pause doubles up to the last.
 _FIRST_PAUSE_SECONDS, _LAST_PAUSE_SECONDS = 30.0, 900.0
-# To resume a watch, a member scans all revisions since then and blocks its writes meanwhile.
-_MAX_RESUMED_REVISIONS: Final = 50_000
+# To resume a watch, a member loads all revisions since then. So many are usual between two
+# progress notifications; for more, the limit of a watch decides.
+_USUAL_GAP_REVISIONS: Final = 5_000
 # Writes to an encrypted object that are closer together than this belong to its deletion.
 _ENCRYPTED_GAP_SECONDS: Final = 60.0
 _MAX_SCOPES, _MAX_NAME_CHARS = 200, 253
@@ -111,15 +114,22 @@ class ScopeDeletionSource:
                 self._back_off()
                 return
             prefixes = (self._root + _NAMESPACES, self._root + _CRDS)
+            await self._forget_long_gap(caller)
             first, second = map(self._request, prefixes)
             async with caller.stream("Watch", "Watch", create_request=first) as stream:
                 stream.send(create_request=second)
                 await self._receive(stream, prefixes, ends_at)
 
+    async def _forget_long_gap(self, caller: Caller) -> None:
+        known = [revision for revision in self._complete_until.values() if revision]
+        gap = self._cluster_revision() - min(known) if known else 0
+        if gap > _USUAL_GAP_REVISIONS:
+            limit = WatchLimit(MemberReader.of(caller, self._clock))
+            if await limit.allowed(gap) < gap:
+                self._complete_until.clear()
+
     def _request(self, prefix: bytes) -> dict[str, object]:
-        revision = self._complete_until.get(prefix, 0)
-        if not revision or self._cluster_revision() - revision > _MAX_RESUMED_REVISIONS:
-            revision = self._complete_until[prefix] = 0
+        revision = self._complete_until.setdefault(prefix, 0)
         # Some releases report no progress for a watch that starts at a future revision.
         keys = {"key": prefix, "range_end": prefix_end(prefix)}
         return {**keys, "start_revision": revision, "prev_kv": True, "fragment": True}

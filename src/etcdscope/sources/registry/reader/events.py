@@ -23,7 +23,7 @@ from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 BATCH_REVISIONS: Final = 1_000  # watchBatchMaxRevs in mvcc/watcher_group.go
 # A stream buffers 128 batches, and as many confirmations.
 _MAX_WATCHES: Final = 100
-# No reader goes further back, because the member holds all these revisions in memory.
+# No watch goes further back, because the member holds all these revisions in memory.
 MAX_REVISIONS: Final = _MAX_WATCHES * BATCH_REVISIONS
 DELETE: Final = 1  # mvccpb.Event.DELETE
 _IDLE_SECONDS: Final = 60.0

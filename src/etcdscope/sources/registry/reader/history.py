@@ -1,13 +1,18 @@
 """The newest part of a member's history, which grows backwards as far as a period needs."""
 
+import asyncio
+import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from itertools import chain, takewhile
+from itertools import chain, islice, takewhile
 from typing import Final
 
+from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.proto import Message
+from etcdscope.runtime.threads import in_thread
+from etcdscope.sources.registry.offline import revisions_of
 from etcdscope.sources.registry.reader.change import KeyChange, write_of
 from etcdscope.sources.registry.reader.events import (
     BATCH_REVISIONS,
@@ -17,12 +22,16 @@ from etcdscope.sources.registry.reader.events import (
     no_progress,
 )
 from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
+from etcdscope.sources.registry.reader.snapshot import newest_changes
+from etcdscope.sources.registry.reader.watch_limit import EVENT_BYTES, Watched, WatchLimit
 from etcdscope.sources.registry.selection import ROOT_PREFIXES
 
 # Each step back makes the member scan the newer revisions again, so steps grow quickly.
 _GROWTH_FACTOR, _DATED_GROWTH_FACTOR = 8, 32
 _SLACK_SECONDS: Final = 3.0  # objects have whole seconds
 _MAX_KNOWN_KEYS: Final = 100_000
+_FIRST_REVISIONS: Final = 2 * BATCH_REVISIONS
+_CHANGES_PER_TURN: Final = 300  # of a snapshot; they take some milliseconds
 
 
 @dataclass(slots=True)
@@ -49,10 +58,16 @@ class HistoryTail:
         self.first = self.last = last
         self.parts: deque[HistoryPart] = deque()  # oldest first
         self._reader, self._convert = reader, convert
+        self._limit = WatchLimit(reader)
         self._known_since: dict[bytes, int] = {}  # a key's state is known from this revision on
 
     def __iter__(self) -> Iterator[KeyChange]:
         return chain.from_iterable(self.parts)
+
+    @property
+    def is_dated(self) -> bool:
+        """Return whether any change has a time, so that a search by time can end early."""
+        return any(one.marks.not_before for one in self._changes())
 
     def reaches(self, since: float | None) -> bool:
         """Return whether the objects prove that the oldest changes are from before that time."""
@@ -63,7 +78,9 @@ class HistoryTail:
     def next_step(self, floor: int, since: float | None = None) -> int:
         """Return the revision to extend to: where ``since`` is expected, or on the way there."""
         revisions = self.last - self.first
-        step = revisions * (_GROWTH_FACTOR - 1) if revisions else 2 * BATCH_REVISIONS
+        if revisions >= _FIRST_REVISIONS and not self.is_dated:
+            return floor
+        step = revisions * (_GROWTH_FACTOR - 1) if revisions else _FIRST_REVISIONS
         if since is not None and (began := self._oldest_time()):
             newest = max(self._changes(), key=lambda one: one.marks.not_before)
             dated = newest.revision - self.first - BATCH_REVISIONS
@@ -73,20 +90,53 @@ class HistoryTail:
                 step = min(max(expected, revisions // 2), revisions * _DATED_GROWTH_FACTOR)
         return max(self.first - step, floor)
 
-    def expected_bytes(self, first: int) -> float:
-        """Estimate what the member has to load for an extension to that revision."""
-        size = sum(one.size for one in self._changes())
-        return size * (self.last - first) / max(self.last - self.first, 1)
+    async def extend(
+        self, first: int, progress: Progress = no_progress, *, partly: bool = True
+    ) -> bool:
+        """Watch the older changes after that revision. Return False if they are too many.
 
-    async def extend(self, first: int, progress: Progress = no_progress) -> None:
-        """Add the older changes after that revision."""
+        ``partly``: then add as many of them as a watch may load.
+        """
+        while first < self.first:
+            wanted, read = self.last - first, self._watched()
+            allowed = await self._limit.allowed(wanted, read)
+            if allowed <= read.revisions or (allowed < wanted and not partly):
+                break
+            step = self._limit.step(allowed, read)
+            await self._watch_back_to(self.last - step, progress)
+            if step == allowed:
+                break
+        return self.first <= first
+
+    async def _watch_back_to(self, first: int, progress: Progress) -> None:
+        known = self.last - self.first
+        part = await self._read(
+            first, self.first, lambda done, total: progress(known + done, known + total)
+        )
+        self.parts.appendleft(part)
+        self.first = first
+
+    async def extend_from(self, snapshot: BoltFile, first: int, max_changes: int) -> None:
+        """Add the newest of the older changes after that revision. Errors: NoSnapshotError."""
+        first, changes = max(first, revisions_of(snapshot)[0]), list[KeyChange]()
+        older = newest_changes(snapshot, first, self.first, self._convert)
+        while len(changes) <= max_changes:
+            began = time.monotonic()
+            if not (some := await in_thread(lambda: list(islice(older, _CHANGES_PER_TURN)))):
+                break
+            changes += some
+            await asyncio.sleep(time.monotonic() - began)  # leaves half a core to other work
+        else:
+            first = changes[-1].revision  # which may have further changes
         if first < self.first:
-            known = self.last - self.first
-            part = await self._read(
-                first, self.first, lambda done, total: progress(known + done, known + total)
-            )
-            self.parts.appendleft(part)
+            whole = [one for one in reversed(changes) if one.revision > first]
+            self.parts.appendleft(HistoryPart(first, whole))
             self.first = first
+
+    async def can_advance(self, last: int) -> bool:
+        """Return whether a watch may load the newer changes up to that revision."""
+        wanted, known = last - self.last, Watched(revision_bytes=self._watched().revision_bytes)
+        return wanted >= 0 and await self._limit.allowed(wanted, known) == wanted
 
     async def advance(self, last: int) -> None:
         """Add the newer changes up to that revision."""
@@ -132,6 +182,11 @@ class HistoryTail:
         if event.type == DELETE:
             return KeyChange(pair.key, pair.mod_revision)
         return self._convert(pair)
+
+    def _watched(self) -> Watched:
+        revisions, written = self.last - self.first, sum(one.size for one in self._changes())
+        events = sum(len(part.changes) for part in self.parts)
+        return Watched(revisions, written + events * EVENT_BYTES, written / max(revisions, 1))
 
     def _changes(self) -> Iterator[KeyChange]:
         return chain.from_iterable(part.changes for part in self.parts)

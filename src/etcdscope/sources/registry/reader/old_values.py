@@ -15,8 +15,9 @@ from etcdscope.sources.registry.reader.member import (
     MemberReader,
     concurrently,
 )
+from etcdscope.sources.registry.reader.watch_limit import WatchLimit
 
-# A watch over a longer history would make the member's clients wait noticeably.
+# A watch of one prefix makes the member scan its history again for each batch.
 MAX_WATCHED_REVISIONS: Final = 5_000
 _COUNTED_KEYS: Final = 200  # in one request
 
@@ -44,7 +45,8 @@ class OldValues:
     async def under(self, prefix: bytes, current: Sequence[KeyMetadata]) -> AsyncIterator[bytes]:
         """Yield the first bytes of each. ``current``: the sorted keys. Errors: EtcdError."""
         last = await self._find_history(prefix)
-        if last - self._oldest <= MAX_WATCHED_REVISIONS:
+        revisions, limit = last - self._oldest, WatchLimit(self._reader, prefix)
+        if revisions <= MAX_WATCHED_REVISIONS and await limit.allowed(revisions) == revisions:
             searches = [self._watched(prefix, last)]
         else:
             self.partial = True

@@ -60,6 +60,11 @@ async def count_all(reader: MemberReader, ranges: Iterable[KeyRange], revision: 
     return sum([await reader.count(begin, end, revision) for begin, end in spans])
 
 
+async def count_keys(reader: MemberReader, revision: int) -> int:
+    """Count all keys without finding their resources first. Errors: EtcdError."""
+    return sum([await reader.count(*one, revision) for one in await _partitions(reader, revision)])
+
+
 async def _partitions(reader: MemberReader, revision: int) -> list[tuple[bytes, bytes]]:
     """Split the key space at the Kubernetes prefixes, and those by the resource's first letter.
 
