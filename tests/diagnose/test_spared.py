@@ -11,7 +11,9 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.detect.windows import ago, window
+from tests.changes.test_summaries import stored, summary_of
+from tests.detect.windows import NOW, ago, window
+from tests.diagnose.detectors import Following, finding
 from tests.diagnose.nodes import INIT_PID, PLATFORMS, UNHEARD_OF, harmed_by, nodes
 from tests.sources.test_neighbours import MIB, Machine
 
@@ -22,7 +24,10 @@ from etcdscope.detect.facts.shortage import (
     memory_shortage,
 )
 from etcdscope.diagnose.culprit_steps import first_steps, step_values
+from etcdscope.diagnose.load import with_load
+from etcdscope.diagnose.tracks import Track
 from etcdscope.model import signal as s
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.culprit import ResourceShortage, ShortageReason
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.usage import LISTS_ENDPOINT, Consumer, ResourceUse, UsageOwner
@@ -30,6 +35,7 @@ from etcdscope.reference import places
 from etcdscope.runbooks.incidents import cause_runbook
 from etcdscope.sources.cadvisor import NodeSample, NodeUsage
 from etcdscope.sources.kubernetes.list_clients import _owner as client_of
+from etcdscope.sources.kubernetes.list_clients import parse_lists
 
 SHORTAGES = {"cpu": cpu_shortage, "disk": disk_shortage, "memory": memory_shortage}
 resources = st.sampled_from([*SHORTAGES])
@@ -243,3 +249,45 @@ def test_only_the_lists_of_ordinary_clients_are_held(platform, client, name, in_
         assert re.findall(r'"verbs":\[(.*?)\],"resources":\[(.*?)\]', step.run) == [
             ('"list"', '"pods"')
         ]
+
+
+def test_lists_that_are_held_do_not_hide_the_next_culprit():
+    dump = (
+        "PriorityLevelName, UserName, Verb, Resource\n"
+        "hold-lists-0a1b2c3d, first, list, pods\n"
+        "workload-low, second, list, nodes\n"
+    )
+
+    assert [*parse_lists(dump)] == [("second", "nodes")]
+
+
+# --- writers -----------------------------------------------------------------------------------
+
+VITAL_WRITERS = st.sampled_from(
+    [
+        *("kube-controller-manager", "kube-scheduler", "kube-apiserver", "kubelet", "kubelite"),
+        *("k3s", "k3s-supervisor@cp-1", "deploy@cp-1", "rke2", "k0s", "cluster-version-operator"),
+        *("calico-node", "cilium-agent", "Go-http-client", ""),
+    ]
+)
+OBJECTS = st.sampled_from(["leases", "events", "pods", "configmaps"])
+
+
+@given(
+    st.tuples(VITAL_WRITERS, OBJECTS.map("/registry/{}/shop/a".format), st.just(True))
+    | st.tuples(UNHEARD_OF, OBJECTS.map("/registry/{}/kube-system/a".format), st.just(True))
+    | st.tuples(UNHEARD_OF, OBJECTS.map("/registry/{}/shop/a".format), st.just(False))
+    | st.sampled_from([("", "/calico/ipam/a", True), ("", "/jobs/state", False)])
+)
+def test_only_an_ordinary_writer_is_stopped(case):
+    manager, key, is_vital = case
+    values = (stored((manager, second, "x")) if manager else b"x" for second in range(30))
+    summary = summary_of([(key.encode(), value) for value in values])
+    seen = window({CHANGES_ENDPOINT: {s.CHANGES: ago((1, summary))}})
+    full, following = finding("quota-near"), Following()
+
+    following.see(*with_load(seen, {full.key: Track(full, NOW - 2, NOW, 5.0)}, [full]))
+
+    step = following.told[-1].incident.runbook[0]
+    assert step.say.startswith("Find out why" if is_vital else "Stop or throttle")
+    assert not step.run

@@ -16,6 +16,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.app.upgrading import with_deployment
 from etcdscope.audit.rules import RULES
 from etcdscope.cli.commands import app, extend
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
 from etcdscope.etcd.settings import Access, Security
@@ -174,6 +175,20 @@ def test_every_etcdscope_command_has_the_kubernetes_context():
         flags = parsed_cluster(words)
         given = (flags.kubeconfig, flags.context, flags.cert, flags.user, flags.endpoints)
         assert given == (Path("/kubeconfig"), "prod", "/crt", "admin", None), words
+
+
+@pytest.mark.exhaustive
+def test_every_etcdscope_command_finds_a_password_in_the_configuration(tmp_path):
+    (file := tmp_path / "fleet.toml").write_text(
+        '[clusters.a]\nendpoints = ["a:1"]\n'
+        f'[clusters.b]\nendpoints = ["{ENDPOINTS}"]\nuser = "admin"\npassword = "secret"\n'
+    )
+    settings, _ = settings_of(parsed_cluster(["check", "--config", str(file), "--cluster", "b"]))
+
+    for words in own_calls(connection_of(EtcdRoute(settings.access), settings, {})):
+        again, _ = settings_of(parsed_cluster(words))
+        assert (again.name, again.access.security.password) == ("b", "secret"), words
+        assert "secret" not in words
 
 
 def test_every_etcdctl_command_has_the_endpoints_and_credentials():

@@ -37,7 +37,7 @@ def connection_of(
         endpoints=shell_word(",".join(route.access.endpoints)),
         given=credentials_of(given, environ),
         discovery=_words(discovery),
-        options=tuple(_page_flags(access)),
+        options=(*(() if is_private else _config_flags(settings)), *_page_flags(access)),
         page_url=partial(_page_url, access) if access.http_urls or access.metrics_urls else None,
         # Without its endpoints, a command for the etcd of Events would find the main one.
         discovered=bool(route.found or route.local) and not settings.override,
@@ -49,6 +49,13 @@ def connection_of(
         backup_directory=_backup_directory(settings, environ),
         runs_in=settings.runs_in,
     )
+
+
+def _config_flags(settings: "Settings") -> tuple[str, ...]:
+    """The file may have a password or a token, which no command prints. A pipe is read once."""
+    if not (settings.config and settings.config.is_file()) or settings.override:
+        return ()
+    return _words({"--config": _absolute(settings.config), "--cluster": settings.name})
 
 
 def _page_flags(access: Access) -> Iterator[str]:

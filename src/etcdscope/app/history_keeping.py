@@ -22,7 +22,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import size
 from etcdscope.operations.executor import ExecutionListener
-from etcdscope.operations.history_snapshot import HistorySnapshots, NoSnapshotError
+from etcdscope.operations.history_snapshot import HistoryNotKeptError, HistorySnapshots
 from etcdscope.runbooks.history_copy import compaction_of, with_copy, without_copy
 from etcdscope.runtime.threads import in_thread
 
@@ -61,7 +61,7 @@ class HistoryKeeper:
             copy = await self._snapshots.planned(
                 result.cluster, result.plan, compaction.revision or 0
             )
-        except NoSnapshotError as error:
+        except HistoryNotKeptError as error:
             return replace(result, plan=without_copy(result.plan, str(error)))
         return replace(result, plan=with_copy(result.plan, copy), snapshot=copy)
 
@@ -96,7 +96,7 @@ class HistoryKeeper:
         self.dialog.started(action)
         try:
             copy = await self._snapshots.save(planned, result.cluster, self.request.timeout)
-        except NoSnapshotError as error:
+        except HistoryNotKeptError as error:
             reason = f"The snapshot failed. {error}"
             self.dialog.failed(reason)
             result = replace(result, snapshot=None, skipped=(SkippedAction(action, reason),))

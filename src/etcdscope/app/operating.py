@@ -107,7 +107,7 @@ async def ok_to_stop(
         result = await wait_until_ok(
             member, observe, examine, clock, seconds=wait, strict=strict, waiting=waiting
         )
-    return replace(result, summary=with_rule(result.summary))
+    return replace(result, summary=session.connection.repeated_in(with_rule(result.summary)))
 
 
 async def _background(

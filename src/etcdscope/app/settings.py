@@ -119,6 +119,7 @@ class Settings:
     labels: Mapping[str, str] = field(default_factory=dict)
     kubernetes: "KubernetesSettings | None" = None
     runs_in: str = ""  # the platform, if the user has named it
+    config: Path | None = None  # the file of --config
     override: str = ""
     backups: tuple[Path, ...] = ()
     identities: "Identities" = field(default=(), repr=False)  # private keys for the backups

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import DISTURBING, UNREACHABLE
-from etcdscope.diagnose.culprit_steps import first_steps, step_values
+from etcdscope.diagnose.culprit_steps import first_steps, step_values, writer_step
 from etcdscope.diagnose.impact import can_harm_clients, with_impact
-from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER, WRITTEN_KEY
+from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER, WRITTEN_KEY, WRITTEN_PREFIX
 from etcdscope.diagnose.placeholders import (
     Values,
     evidence_values,
@@ -142,15 +142,18 @@ def _verification(detector: Detector) -> tuple[Step, ...]:
 
 def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
     """Begin the steps for a full database with the writer that fills it, if it is known."""
-    writer = next((e.value for e in root.evidence if e.signal == LOUDEST_WRITER), None)
-    if writer is None or root.detector not in FILLS_QUOTA:
+    first = {one.signal: one.value for one in reversed(root.evidence)}
+    if root.writer is None or root.detector not in FILLS_QUOTA:
         return steps
-    who = writer
-    if writer == UNKNOWN_WRITER:
-        key = next((e.value for e in root.evidence if e.signal == WRITTEN_KEY), None)
-        who = f"the client that writes keys such as {key}" if key else "the busiest writer"
-    stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
-    return (stop, *steps)
+    if (writer := first.get(LOUDEST_WRITER, UNKNOWN_WRITER)) != UNKNOWN_WRITER:
+        who = str(writer)
+    elif key := first.get(WRITTEN_KEY):
+        who = f"the client that writes keys such as {key}"
+    elif prefix := first.get(WRITTEN_PREFIX):
+        who = f"the client that writes keys under {prefix}"
+    else:
+        who = "the busiest writer"
+    return (writer_step(root.writer, who), *steps)
 
 
 def _how_to_close(detector: Detector, root: Finding) -> tuple[Step, ...]:

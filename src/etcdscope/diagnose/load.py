@@ -40,6 +40,7 @@ WRITE_CAUSES: Final = frozenset(
 READ_CAUSES: Final = frozenset({"list-storm"})
 LOUDEST_WRITER: Final = "loudest_writer"  # the name of the evidence
 WRITTEN_KEY: Final = "key"
+WRITTEN_PREFIX: Final = "prefix"  # instead, where the names of keys are withheld
 # A summary from longer before the findings began is about another problem, unless nothing
 # was written since.
 _EARLIER_SECONDS: Final = 15.0
@@ -114,6 +115,8 @@ def _writers(summary: ChangeSummary, loudest: ChangeRow) -> _Load:
         _named(WRITTEN_KEY, key.key, f"{plural(key.writes, 'write')} of {size(key.bytes)}")
         for key in summary.keys[:_MAX_KEYS]
     )
+    if loudest.prefix and not summary.keys:
+        evidence.append(_named(WRITTEN_PREFIX, loudest.prefix, plural(loudest.writes, "write")))
     evidence += (
         _named(
             "writer",

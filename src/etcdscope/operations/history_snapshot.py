@@ -31,7 +31,7 @@ _THROUGH_PODS: Final = "A snapshot needs a direct connection, and etcd is reache
 _OTHER_DIRECTORY: Final = "--snapshot-dir names another directory."
 
 
-class NoSnapshotError(Exception):
+class HistoryNotKeptError(Exception):
     """The history cannot be kept; the message says why, in whole sentences."""
 
 
@@ -50,9 +50,9 @@ class HistorySnapshots:
     async def planned(self, cluster: ClusterState, plan: Plan, revision: int) -> HistoryCopy:
         """Return a backup that covers a compaction, or else the snapshot to save.
 
-        Errors: NoSnapshotError.
+        Errors: HistoryNotKeptError.
         """
-        with suppress(NoSnapshotError, OSError):  # a killed run leaves its partial file
+        with suppress(HistoryNotKeptError, OSError):  # a killed run leaves its partial file
             await in_thread(BackupDirectory(self._directory()).remove_abandoned)
         if found := await self.existing(cluster, revision):
             return HistoryCopy(str(found.path), found.bytes, found.revision, reused=True)
@@ -66,7 +66,7 @@ class HistorySnapshots:
     async def save(
         self, planned: HistoryCopy, cluster: ClusterState, seconds: float
     ) -> HistoryCopy:
-        """Save and verify the planned snapshot, or leave no file. Errors: NoSnapshotError."""
+        """Save and verify the planned snapshot, or leave no file. Errors: HistoryNotKeptError."""
         clients, path, timeout = self._clients(), Path(planned.path), asyncio.timeout(seconds)
         try:
             if self.directory is None:
@@ -76,17 +76,17 @@ class HistorySnapshots:
                 location = BackupDirectory(path.parent)
                 saved = await save_one(source, clients, location, path.name, self.progress)
         except (BackupError, EtcdError) as error:
-            raise NoSnapshotError(str(error)) from error
+            raise HistoryNotKeptError(str(error)) from error
         except OSError as error:
             if timeout.expired():
-                raise NoSnapshotError(f"It took over {elapsed(seconds)} (--timeout).") from None
-            raise NoSnapshotError(f"{path.parent}: {reason_of(error)}.") from error
+                raise HistoryNotKeptError(f"It took over {elapsed(seconds)} (--timeout).") from None
+            raise HistoryNotKeptError(f"{path.parent}: {reason_of(error)}.") from error
         return HistoryCopy(planned.path, *saved)
 
     async def existing(self, cluster: ClusterState, revision: int) -> SnapshotFile | None:
-        """Return a backup that covers a compaction. Errors: NoSnapshotError."""
+        """Return a backup that covers a compaction. Errors: HistoryNotKeptError."""
         clients, places = self._clients(), [*self.backups]
-        with suppress(NoSnapshotError):
+        with suppress(HistoryNotKeptError):
             places.insert(0, self._directory())
         with suppress(OSError):  # the printed steps save to the working directory
             places += sorted(Path.cwd().glob("etcdscope-*.db*"), reverse=True)
@@ -96,7 +96,7 @@ class HistorySnapshots:
 
     def _clients(self) -> Clients:
         if self.clients is None:
-            raise NoSnapshotError(_THROUGH_PODS)
+            raise HistoryNotKeptError(_THROUGH_PODS)
         return self.clients
 
     def _directory(self) -> Path:
@@ -104,7 +104,7 @@ class HistorySnapshots:
             return (self.directory or state_directory() / "snapshots").absolute()
         except SettingsError as error:
             reason = f"There is no directory for it: {error}. --snapshot-dir names one."
-            raise NoSnapshotError(reason) from error
+            raise HistoryNotKeptError(reason) from error
 
 
 def _sources(cluster: ClusterState) -> list[MemberFacts]:
@@ -118,13 +118,13 @@ def _require_room(directory: Path, needed: int, cluster: ClusterState, plan: Pla
         writable = existing.is_dir() and os.access(existing, os.W_OK | os.X_OK)
         usable = usable_bytes(existing) if writable else 0
     except OSError as error:
-        raise NoSnapshotError(f"{directory}: {reason_of(error)}. {_OTHER_DIRECTORY}") from error
+        raise HistoryNotKeptError(f"{directory}: {reason_of(error)}. {_OTHER_DIRECTORY}") from error
     if not writable:
-        raise NoSnapshotError(f"{directory} cannot be written. {_OTHER_DIRECTORY}")
+        raise HistoryNotKeptError(f"{directory} cannot be written. {_OTHER_DIRECTORY}")
     reserve = defragmentation_reserve(needed, cluster, plan)
     if usable < needed + reserve:
         shared = f", and a defragmentation {size(reserve)} more if etcd uses the same disk"
-        raise NoSnapshotError(
+        raise HistoryNotKeptError(
             f"{directory} has {size(usable)} to spare. The snapshot needs {size(needed)}"
             f"{shared if reserve else ''}. {_OTHER_DIRECTORY}"
         )

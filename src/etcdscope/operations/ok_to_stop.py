@@ -103,7 +103,7 @@ def may_stop(
         f" {join_with_and(others)}."
     )
     if member.id == cluster.leader_id:
-        summary += " It is the leader: stop it gracefully, or run etcdscope move-leader first."
+        summary += " It is the leader: stop it gracefully, or first run etcdscope move-leader."
     unchecked = join_with_and([*_unchecked(cluster, member, unseen)])
     blind = unchecked and f"Could not check {unchecked}."
     warnings = tuple(filter(None, (write_outage(cluster), *_risks(cluster, member), blind)))
@@ -116,7 +116,7 @@ def _lasting_harm(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
     if deleted := sorted(one.label for one in cluster.members if one.db_deleted):
         yield (
             f"The database file of {join_with_and(deleted)} was deleted, and exists only while etcd"
-            " runs. etcdscope check prints the repair."
+            " runs. For the repair, run etcdscope check."
         )
     if member.wal_deleted:
         yield "Its WAL was deleted, so it will not start with its data again. Replace the member."

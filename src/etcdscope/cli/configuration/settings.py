@@ -230,6 +230,7 @@ def _settings(
         access=access,
         kubernetes=kubernetes,
         runs_in=platform_of(one),
+        config=file.path,
         availability_target=target_of(one),
         backups=tuple(one.backups or ()),
         protected_namespaces=_patterns(one.protected_namespace or ()),

@@ -13,7 +13,7 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import NEIGHBOURS_UNSEEN
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.printable import one_line
-from etcdscope.model.usage import CLIENT, LISTS, REQUESTS, ResourceUse, UsageOwner
+from etcdscope.model.usage import CLIENT, HOLD_LISTS, LISTS, REQUESTS, ResourceUse, UsageOwner
 from etcdscope.net.deadline import Deadline
 from etcdscope.sources.consumers import ConsumerRanking, Usage, use_observations
 from etcdscope.sources.poll import Poll
@@ -76,10 +76,13 @@ def parse_lists(dump: str) -> Iterator[tuple[str, str]]:
     """Yield the user and resource of each list. The columns differ between releases.
 
     Nothing is quoted (apf_controller_debug.go), so a row with a comma in a name is left out.
+    So is a list that a step holds back, which never reaches etcd.
     """
     header, *rows = ([cell.strip() for cell in line.split(",")] for line in dump.split("\n"))
     for row in rows:
         cells = dict(zip(header, row, strict=False))
+        if cells.get("PriorityLevelName", "").startswith(HOLD_LISTS):
+            continue
         if len(row) == len(header) and cells.get("Verb") == "list" and cells.get("UserName"):
             yield cells["UserName"], one_line(cells.get("Resource", ""), _MAX_NAME_CHARS)
 

@@ -145,8 +145,8 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
             " --unlink=1 --directory=DATA_DIR   # on the host of {member}",
         ),
         restart(
-            "Stop what else writes to that disk. If nothing does, repair the disk, or move etcd's"
-            " data to a faster one."
+            "Stop what else writes to that disk, unless the control plane needs it. Otherwise"
+            " repair the disk, or move etcd's data to a faster one."
         ),
     ),
 )
