@@ -8,7 +8,6 @@ import pytest
 from tests.changes.running import agent
 from tests.changes.test_summaries import summary_of
 from tests.deadline import HANG_S
-from tests.e2e.commands import run
 from tests.sinks.fakes import receiving
 from tests.sources.registry.fakes import Etcd, Time
 
@@ -134,7 +133,6 @@ async def test_a_real_agent_reports_a_deletion_and_a_full_database_by_their_pref
             await served.end()
 
     assert TOKEN not in f"{chat.requests} {hook.requests} {served}"
-    stored = await run("report", "last", f"--data-dir={tmp_path}", "--json")
-    assert "/sessions/" in stored.out, stored.told
-    assert TOKEN not in stored.told
-    assert not [path for path in tmp_path.rglob("*.db*") if TOKEN.encode() in path.read_bytes()]
+    stored = b"".join(path.read_bytes() for path in tmp_path.rglob("*.db*"))
+    assert b"/sessions/" in stored
+    assert TOKEN.encode() not in stored

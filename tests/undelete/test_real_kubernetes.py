@@ -384,6 +384,23 @@ async def test_every_name_that_kubectl_has_for_a_resource_selects_it(plane):
             assert means_resource(word, stored), word
 
 
+async def test_an_object_and_its_dependent_return_with_their_last_values(plane):
+    core = await create(plane, NAMESPACES, "latest")
+    owner = await create(plane, f"{core}/configmaps", "settings", data={"a": "outdated"})
+    metadata = await owned_by(plane, owner)
+    secret = await create(plane, f"{core}/secrets", "db", metadata, stringData={"a": "outdated"})
+    flags = await from_now(plane, "-n", "latest", "--name=settings")
+    await plane.send("PATCH", owner, {"data": {"a": SECRET}})
+    await plane.send("PATCH", secret, {"stringData": {"a": SECRET}})
+    await plane.delete(secret)
+    await plane.delete(owner)
+
+    await undelete(*flags)
+
+    assert (await plane.get(owner))["data"] == {"a": SECRET}
+    assert b64decode((await plane.get(secret))["data"]["a"]).decode() == SECRET
+
+
 @VARIANT
 async def test_since_finds_the_moment_after_a_rotation_and_names_what_was_created_anew(plane):
     core = await create(plane, NAMESPACES, "rotated")

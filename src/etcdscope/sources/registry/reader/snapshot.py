@@ -12,7 +12,7 @@ from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.bolt.spooled import SpooledSnapshot, SpoolError
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.proto import Message, message
-from etcdscope.model.reading import CONNECTION_FAILURES, Failure
+from etcdscope.model.reading import CONNECTION_FAILURES
 from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.registry.reader.change import KeyChange
 from etcdscope.sources.registry.reader.events import Progress, no_progress
@@ -69,7 +69,8 @@ async def _download(reader: MemberReader, spool: SpooledSnapshot, progress: Prog
     except EtcdError as error:
         if error.failure in CONNECTION_FAILURES:
             raise
-        denied = error.failure is Failure.PERMISSION_DENIED
+        # etcd gives this refusal no gRPC code of its own.
+        denied = "permission denied" in error.code
         problem = "needs the role root" if denied else "could not be read"
         raise NoSnapshotError(f"A snapshot {problem}: {error.detail}") from None
 

@@ -18,6 +18,7 @@ EVENT_BYTES: Final = 250
 # So many revisions are within the limit even if each has the largest value that etcd accepts.
 _FEW_REVISIONS: Final = 32
 _SAMPLED_REVISIONS, _SAMPLE_GROWTH_FACTOR = 2 * BATCH_REVISIONS, 8
+_REFUSALS: Final = (Failure.PERMISSION_DENIED, Failure.REJECTED)
 
 
 class Watched(NamedTuple):
@@ -87,7 +88,7 @@ class WatchLimit:
         try:
             status = await self._reader.caller.unary("Maintenance", "Status")
         except EtcdError as error:
-            if error.failure is not Failure.PERMISSION_DENIED:
+            if error.failure not in _REFUSALS:
                 raise
             return 0, 0
         return status.dbSizeInUse or status.dbSize, status.header.revision
@@ -97,6 +98,6 @@ class WatchLimit:
         try:
             return await count_keys(self._reader, self._oldest)
         except EtcdError as error:
-            if error.failure not in (Failure.PERMISSION_DENIED, Failure.REJECTED):
+            if error.failure not in _REFUSALS:
                 raise
             return 0
