@@ -26,7 +26,7 @@ _RESOURCES: Final = """
     validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations
     volumeattachments volumeattributesclasses
 """
-_CUSTOM_RESOURCE: Final = r"[a-z0-9-]++(?:\.[a-z0-9-]++)++/[a-z0-9-]++"
+_CUSTOM_RESOURCE: Final = r"[a-z0-9-]++(?>(?:\.[a-z0-9-]++)+)/[a-z0-9-]++"
 _RESOURCE_PREFIX: Final = regex(
     rf"/registry/(?:{'|'.join(_RESOURCES.split())}|{_CUSTOM_RESOURCE})/"
     rf"|/(?:kubernetes|openshift)\.io/(?:{_CUSTOM_RESOURCE}|services/[a-z]++|[a-z]++)/"
