@@ -166,5 +166,5 @@ async def test_an_alarm_or_a_missing_voter_prevents_the_run():
         without_voter = await run(*command)
 
         assert await state(lab) == (1, 0)
-    assert "NOSPACE alarm" in with_alarm.json["stopped"]
+    assert "NOSPACE alarm. Run etcdscope check --endpoints " in with_alarm.json["stopped"]
     assert f"{fault.members[0]} cannot be reached" in without_voter.json["stopped"]

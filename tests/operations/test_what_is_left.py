@@ -78,7 +78,7 @@ def test_a_plan_is_complete_only_if_nothing_is_left(result, doubt, expected):
 def test_no_plan_is_complete_while_etcd_refuses_writes():
     said = ending(OperationResult(OperationStatus.DONE), cluster_of(alarms=ALARM), "7 s", "")
 
-    assert said == "The plan ran in 7 s. Now run etcdscope fix to free space."
+    assert said == "The plan ran in 7 s. To free space, now run etcdscope fix."
 
 
 def test_a_slow_leader_is_relieved_although_no_member_can_be_defragmented():

@@ -484,7 +484,8 @@ async def test_a_full_quota_or_an_alarm_refuses_the_run():
         assert await stored(lab, b"/") == {}
     assert "quota of 16 MiB" in full["summary"]
     assert "NOSPACE" in alarmed["summary"]
-    assert "backup save" in alarmed["summary"]
+    assert "run etcdscope fix --endpoints " in alarmed["summary"]
+    assert "run etcdscope backup save DIRECTORY --endpoints " in alarmed["summary"]
 
 
 async def test_the_run_stops_short_of_the_quota_if_keys_take_more_space_than_estimated():

@@ -1,17 +1,19 @@
 """`bench`: checks the cluster, and connects a load test to its members."""
 
+import os
 from collections import deque
 from contextlib import AsyncExitStack
 from typing import Final
 
-from etcdscope.app.access import endpoints_of, route_to
+from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
+from etcdscope.app.connection import connection_of
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_sources
 from etcdscope.diagnose.step import State
 from etcdscope.loadtest.options import LoadOptions, OnProgress
 from etcdscope.loadtest.runner import LoadTest
-from etcdscope.loadtest.safety import LoadPlan, plan_load
+from etcdscope.loadtest.safety import LoadPlan, plan_load, refusal
 from etcdscope.model.commands.bench import BenchResult
 from etcdscope.model.timeseries.window import Window
 from etcdscope.runtime.clock import SystemClock
@@ -26,6 +28,12 @@ async def prepare(settings: Settings, options: LoadOptions) -> LoadPlan:
     latest = deque[State](maxlen=1)
     checked = await check(settings, watched=latest.append)
     return plan_load(options, checked.verdict, latest[0].window if latest else Window())
+
+
+def refusal_of(settings: Settings, plan: LoadPlan) -> str:
+    """Return why the test must not run, with the user's flags in any command that it names."""
+    connection = connection_of(EtcdRoute(settings.access), settings, os.environ)
+    return connection.repeated_in(refusal(plan))
 
 
 async def execute(settings: Settings, plan: LoadPlan, progress: OnProgress) -> BenchResult:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from etcdscope.app.checking import check
 from etcdscope.app.cluster_session import ClusterSession, open_session
+from etcdscope.app.connection import with_connection
 from etcdscope.app.history_keeping import HistoryKeeper, SnapshotDialog
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError
@@ -81,6 +82,7 @@ async def operate(
     try:
         async with open_session(settings, clock) as session:
             result = await _Run(settings, request, dialog, session, clock).run()
+            result = with_connection(result, session.connection)
     except EtcdError as error:
         result = OperationResult(OperationStatus.UNKNOWN, error.detail)
         if "permission denied" in error.code:  # recent releases require root even for a status
@@ -170,7 +172,7 @@ class _Run:
         planned = await keeper.planned(planned)
         manual = by_hand(planned.plan, planned.cluster, background.platform, planned.snapshot)
         planned = replace(planned, runbook=self._runbook(manual, planned.cluster, background))
-        self.dialog.show(planned)
+        self.dialog.show(with_connection(planned, self.session.connection))
         if self.request.dry_run:
             return planned
         # Any user may compact, and would then be stuck with a plan that is half done.

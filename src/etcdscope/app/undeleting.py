@@ -1,11 +1,13 @@
 """`undelete`: connects to etcd, to the API server or to both, and assembles a run."""
 
+import os
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.cluster_session import KEY_PAGE_SECONDS, ClusterSession
+from etcdscope.app.connection import connection_of, with_connection
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
@@ -13,6 +15,7 @@ from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.commands.operation import OperationResult, OperationStatus
 from etcdscope.model.commands.undelete import UndeleteRequest, UndeleteResult
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.selection import may_select_objects
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
@@ -57,7 +60,7 @@ async def undelete(
             target = PlainTarget(request, guard, ledger, dialog.waiting, from_history=not snapshot)
         else:
             return UndeleteResult(OperationResult(OperationStatus.UNKNOWN, NO_CONNECTION))
-        return await UndeleteRun(
+        result = await UndeleteRun(
             request=request,
             snapshot=snapshot,
             guard=guard,
@@ -66,6 +69,8 @@ async def undelete(
             dialog=dialog,
             clock=clock,
         ).run()
+    connection = connection_of(route, settings, os.environ)
+    return replace(result, operation=with_connection(result.operation, connection))
 
 
 async def _guard(

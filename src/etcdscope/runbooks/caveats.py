@@ -34,7 +34,7 @@ def ending(result: OperationResult, after: ClusterState, took: str, doubt: str) 
     if causes := [*dict.fromkeys(incident.cause for incident in result.unresolved)]:
         sentences.append(f"The cluster still needs work: {join_with_and(causes)}.")
     if after.has_alarm(NOSPACE):
-        sentences.append("Now run etcdscope fix to free space.")
+        sentences.append("To free space, now run etcdscope fix.")
     if doubt:
         sentences.append(f"It is unknown whether the problem is gone. {doubt}")
     return " ".join(sentences)

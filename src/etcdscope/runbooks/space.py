@@ -52,7 +52,7 @@ def plan_defragmentation(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) 
     if cluster.has_alarm(CORRUPT):  # also with nothing to do, so that a scheduled run fails
         return replace(plan, refusal=evaluate(Precondition.NO_CORRUPT_ALARM, cluster).reason)
     if cluster.has_alarm(NOSPACE):
-        note = "The NOSPACE alarm stays active. etcdscope fix also compacts and disarms."
+        note = "The NOSPACE alarm stays active. To compact and disarm too, run etcdscope fix."
         plan = replace(plan, notes=(*plan.notes, note))
     return with_refusal(plan, cluster, policy.waived)
 

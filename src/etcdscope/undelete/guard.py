@@ -46,7 +46,7 @@ def stored_bytes(old: OldKey) -> int:
 def can_take(cluster: ClusterState, needed_bytes: int) -> Readiness:
     checks = [evaluate(needed, cluster) for needed in CreateMissing.requires]
     if cluster.has_alarm(NOSPACE):
-        checks.append(Readiness(False, "A NOSPACE alarm is active; etcdscope fix ends it."))
+        checks.append(Readiness(False, "A NOSPACE alarm is active. To end it, run etcdscope fix."))
     checks += (_has_room(member, needed_bytes) for member in cluster.members if member.up)
     return all_of(checks)
 

@@ -30,8 +30,8 @@ from etcdscope.undelete.source import KeySource
 from etcdscope.undelete.target import KeyGroup, Ledger, UndeleteTarget
 
 SAVE_HISTORY: Final = (
-    "The next compaction, also one by etcdscope fix, destroys the old values. Keep them first"
-    " with etcdscope backup save DIRECTORY, and add --from-snapshot to later runs."
+    "The next compaction destroys the old values. To keep them, first run etcdscope backup save"
+    " DIRECTORY. Then add --from-snapshot to later runs."
 )
 _UNFINISHED: Final = {KeyState.MISSING, KeyState.EXISTS, KeyState.BEING_DELETED, KeyState.REJECTED}
 _TOTALS: Final = {KeyState.EXISTS: "with another value", KeyState.BEING_DELETED: "being deleted"}

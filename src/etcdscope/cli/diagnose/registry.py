@@ -48,8 +48,8 @@ def count_keys(
         Parameter(
             help="A snapshot (plain or compressed), an etcd data directory or its member/snap/db"
             " file. Default: the live cluster. Use `diff A B` to compare two of these: such a"
-            " file, saved --json output, the word `live` or, with --data-dir, a time such as"
-            " `now` or `24h` (ago). If the agent monitors several clusters, select one with"
+            " file, saved --json output, the word `live` or, from an agent's history, a time such"
+            " as `now` or `24h` (ago). If the agent monitors several clusters, select one with"
             " `24h@NAME`."
         ),
     ],
@@ -72,7 +72,10 @@ def count_keys(
     ] = "200MB",
     data_dir: Annotated[
         Path | None,
-        Parameter(help="Data directory of an agent, from which `diff` reads past key counts."),
+        Parameter(
+            help="Data directory of an agent, from which `diff` reads past key counts. Default: the"
+            " one that `serve` uses without this flag."
+        ),
     ] = None,
     identity: IdentityFiles = None,
     cluster: Cluster = Cluster(),
@@ -155,10 +158,12 @@ class RegistryQuery:
         if path.is_file():
             return self._printed(path) or self._file(path, since)
         moment, _, cluster = where.partition("@")
-        if self._data_dir and (at := moment_or_none(moment, time.time())) is not None:
+        if (at := moment_or_none(moment, time.time())) is not None:
+            from etcdscope.app.data_directory import default_history
             from etcdscope.store.keyspace_counts import nearest
 
-            return run(nearest(self._data_dir, at, cluster))
+            if data_dir := self._data_dir or (not path.is_dir() and default_history()):
+                return run(nearest(data_dir, at, cluster))
         if path.is_dir():
             return self._file(database_in(path), since)
         raise SettingsError(

@@ -101,16 +101,15 @@ def load_test(
     The test writes to etcd, so it shows its plan and asks first. With --agent, that agent shows the
     result in its web UI.
     """
-    from etcdscope.app.bench import execute, prepare
+    from etcdscope.app.bench import execute, prepare, refusal_of
     from etcdscope.loadtest.runner import result_of
-    from etcdscope.loadtest.safety import refusal
 
     output.open_log()
     options, earlier = load.options(), shown.check(load.workload)
     settings, notices = settings_of(cluster)
     notice(*notices)
     plan = run(prepare(settings, options))
-    if reason := refusal(plan):
+    if reason := refusal_of(settings, plan):
         return shown.show(result_of(plan, reason), None, output)
     (sys.stderr if shown.json else sys.stdout).write(_described(plan))
     if dry_run:
@@ -120,7 +119,7 @@ def load_test(
         return shown.show(result_of(plan, "It was not confirmed."), None, output)
     if not yes:  # the cluster may have changed while the question was open
         plan = run(prepare(settings, replace(options, max_bytes=plan.growth)))
-        if reason := refusal(plan):
+        if reason := refusal_of(settings, plan):
             return shown.show(result_of(plan, reason), None, output)
     with _progress() as progress:
         result = run(execute(settings, plan, progress))

@@ -231,7 +231,7 @@ def objects_giant(window: Window, limits: Limits) -> Iterator[Finding]:
     closes_after=CLOSE_AFTER_SECONDS,
     impact="The database grows. When the quota is full, the cluster refuses every write.",
     runbook=(
-        Step("See what grows.", "etcdscope registry diff 24h now --data-dir DIR"),
+        Step("See what grows, on the agent's host.", "etcdscope registry diff 24h now"),
         Step("Find out who creates these objects and never deletes them."),
     ),
 )
