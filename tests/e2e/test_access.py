@@ -11,6 +11,7 @@ import aiohttp
 import pytest
 from tests.e2e.agents import agent, configured
 from tests.e2e.commands import run
+from tests.etcd.servers import free_port
 
 from etcdscope_lab.certificates import Authority
 
@@ -80,10 +81,13 @@ async def test_the_agent_serves_tls_and_follows_a_renewal(tmp_path):
         ):
             return answer.status
 
-    async with agent(NOWHERE, "--listen-cert", old.cert, "--listen-key", old.key) as served:
+    flags = ("--listen", f"127.0.0.1:{free_port()}", "--listen-cert", old.cert)
+    async with agent(NOWHERE, *flags, "--listen-key", old.key) as served:
         _, silent = await asyncio.open_connection("127.0.0.1", urlsplit(served.url).port)
         added = await run(*SILENCE, "--agent", served.url, SSL_CERT_FILE=str(old.ca))
         plain = await run(*SILENCE, "--agent", served.url.replace("https", "http"))
+        untrusted = await run(*SILENCE, "--agent", served.url)
+        local = await run(*SILENCE)
         shutil.copy(new.cert, old.cert)
         halfway = await status(old.ca)
         shutil.copy(new.key, old.key)
@@ -93,6 +97,8 @@ async def test_the_agent_serves_tls_and_follows_a_renewal(tmp_path):
 
     assert (added.code, halfway, renewed) == (0, 200, 200), added.told
     assert (plain.code, "https://" in plain.err) == (1, True), plain.told
+    assert (untrusted.code, "SSL_CERT_FILE" in untrusted.err) == (1, True), untrusted.told
+    assert local.code == 0, local.told
     assert "Traceback" not in str(served.run)
 
 

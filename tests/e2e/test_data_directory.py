@@ -45,6 +45,7 @@ async def test_a_restart_loses_neither_the_history_nor_a_message(tmp_path, state
         flags = (",".join(lab.endpoints), *listen, "--webhook", receiver.url)
         async with agent(*flags) as first:
             incident = await member_down(lab, first)
+            running = await run("report", "--since", "1h")
             assert await first.run.end() == 0
         report = await run("report", "member-down", "--config", config)
         replay = await run("replay", "--incident", "member-down")
@@ -58,6 +59,7 @@ async def test_a_restart_loses_neither_the_history_nor_a_message(tmp_path, state
     assert (report.code, replay.code) == (0, 0), report.told + replay.told
     assert "Incident report: member-down" in report.out
     assert "member-down" in replay.out
+    assert running.code == 0, running.told
     (history,) = state_home.rglob("history.db")
     assert stat.S_IMODE(history.parent.stat().st_mode) == 0o700
 

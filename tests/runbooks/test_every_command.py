@@ -178,10 +178,10 @@ def test_every_etcdscope_command_has_the_kubernetes_context():
 
 
 @pytest.mark.exhaustive
-def test_every_etcdscope_command_finds_a_password_in_the_configuration(tmp_path):
+@pytest.mark.parametrize("login", ['user = "admin"\npassword = "secret"', 'user = "admin:secret"'])
+def test_every_etcdscope_command_finds_a_password_in_the_configuration(login, tmp_path):
     (file := tmp_path / "fleet.toml").write_text(
-        '[clusters.a]\nendpoints = ["a:1"]\n'
-        f'[clusters.b]\nendpoints = ["{ENDPOINTS}"]\nuser = "admin"\npassword = "secret"\n'
+        f'[clusters.a]\nendpoints = ["a:1"]\n[clusters.b]\nendpoints = ["{ENDPOINTS}"]\n{login}\n'
     )
     settings, _ = settings_of(parsed_cluster(["check", "--config", str(file), "--cluster", "b"]))
 

@@ -4,6 +4,7 @@ The port tells the agents of one user apart, since it stays the same across rest
 """
 
 import os
+import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
@@ -21,7 +22,7 @@ from etcdscope.store.database import FILE as HISTORY_FILE
 DEFAULT_PORT: Final = "2390"
 # The StateDirectory of the systemd unit, which root can read too.
 SERVICE_DIRECTORY: Final = Path("/var/lib/etcdscope")
-# It has the --listen address of the last agent, and is locked while one runs.
+# It has the address and the certificate's path of the last agent, and is locked while one runs.
 _CLAIM_FILE: Final = "listen"
 
 
@@ -33,21 +34,33 @@ class DataDirectory(Struct, frozen=True):
     listening: Callable[[], None] = lambda: None
 
 
-class _StoredHistory(Struct, frozen=True):
-    directory: Path
-    port: str
+class AgentListener(Struct, frozen=True):
+    """An agent's --listen and --listen-cert."""
+
+    listen: str
+    cert: Path | None = None
+
+
+class _UsedDirectory(Struct, frozen=True):
+    path: Path
+    listener: AgentListener
     is_running: bool
+    has_history: bool
+
+    @property
+    def port(self) -> str:
+        return _port_of(self.listener.listen) or DEFAULT_PORT
 
 
 @contextmanager
-def data_directory(given: Path | None, listen: str) -> Iterator[DataDirectory]:
+def data_directory(given: Path | None, listener: AgentListener) -> Iterator[DataDirectory]:
     """Yield the given directory, or else reserve the default one for the agent at this address.
 
     An agent without one still monitors. Errors: ``SettingsError`` if that agent already runs.
     """
     with ExitStack() as stack:
         try:
-            directory = DataDirectory(expand_path(given)) if given else _claim(listen, stack)
+            directory = DataDirectory(expand_path(given)) if given else _claim(listener, stack)
         except NoHomeError as error:
             directory = DataDirectory(None, str(error))
         except OSError as error:
@@ -58,16 +71,16 @@ def data_directory(given: Path | None, listen: str) -> Iterator[DataDirectory]:
         yield directory
 
 
-def _claim(listen: str, stack: ExitStack) -> DataDirectory:
-    port = _port_of(listen)
+def _claim(listener: AgentListener, stack: ExitStack) -> DataDirectory:
+    listen, port = listener.listen, _port_of(listener.listen)
     state_directory().mkdir(mode=0o700, parents=True, exist_ok=True)
     existing = takewhile(Path.is_dir, _directories(port))
-    own = [one for one in existing if port != "0" and _address(one) == listen]
+    own = [one for one in existing if port != "0" and _listener(one).listen == listen]
     for directory in own or _directories(port):
         directory.mkdir(mode=0o700, exist_ok=True)
         claim = stack.enter_context((directory / _CLAIM_FILE).open("ab")).fileno()
         if _lock(claim, os.F_TLOCK):
-            return DataDirectory(directory, listening=partial(_record, claim, listen))
+            return DataDirectory(directory, listening=partial(_record, claim, listener))
     raise SettingsError(
         f"another agent already runs with the data directory {directory}: stop it, or give this one"
         + (
@@ -78,23 +91,45 @@ def _claim(listen: str, stack: ExitStack) -> DataDirectory:
     )
 
 
-def _stored_histories() -> list[_StoredHistory]:
-    """Return the histories in the default directories that this user can read."""
+def _used_directories() -> list[_UsedDirectory]:
+    """Return the default directories that this user can read."""
     directories = [SERVICE_DIRECTORY]
     with suppress(OSError, NoHomeError):
         state = state_directory()
         directories = [state, *sorted(state.glob("port-*")), SERVICE_DIRECTORY]
     return [
-        _StoredHistory(one, _port_of(_address(one)) or DEFAULT_PORT, _is_claimed(one))
+        _UsedDirectory(
+            one, _listener(one), _is_claimed(one), os.access(one / HISTORY_FILE, os.R_OK)
+        )
         for one in dict.fromkeys(directories)
-        if os.access(one / HISTORY_FILE, os.R_OK)
     ]
+
+
+def running_agent() -> AgentListener | None:
+    """Return the agent on the default port, or else the only one with a default directory."""
+    running = [one for one in _used_directories() if one.is_running and one.port != "0"]
+    usual = [one for one in running if one.port == DEFAULT_PORT]
+    if len(usual or running) != 1 or (not usual and _default_port_is_open()):
+        return None
+    listener = (usual or running)[0].listener
+    return listener if listener.listen else None
+
+
+def _default_port_is_open() -> bool:
+    """An agent with --data-dir, or another user's, leaves no trace in the default directories."""
+    with suppress(OSError), socket.create_connection(("127.0.0.1", int(DEFAULT_PORT)), timeout=1):
+        return True
+    return False
 
 
 def running_history(listen: str) -> Path | None:
     """Return the default directory of the agent that runs at this address's port, if any."""
-    found = [one for one in _stored_histories() if one.is_running and one.port == _port_of(listen)]
-    return found[0].directory if len(found) == 1 else None
+    found = [
+        one.path
+        for one in _used_directories()
+        if one.is_running and one.has_history and one.port == _port_of(listen)
+    ]
+    return found[0] if len(found) == 1 else None
 
 
 def default_history(listen: str | None = None) -> Path | None:
@@ -103,13 +138,14 @@ def default_history(listen: str | None = None) -> Path | None:
     A running agent comes first, and of several the one on the default port. Errors:
     ``SettingsError`` if that leaves several.
     """
-    found = [one for one in _stored_histories() if not listen or one.port == _port_of(listen)]
+    found = [one for one in _used_directories() if one.has_history]
+    found = [one for one in found if not listen or one.port == _port_of(listen)]
     running = [one for one in found if one.is_running]
     found = [one for one in running if one.port == DEFAULT_PORT] or running or found
     if len(found) > 1:
-        directories = join_with_and(str(one.directory) for one in found)
+        directories = join_with_and(str(one.path) for one in found)
         raise SettingsError(f"there are histories in {directories}: choose one with --data-dir.")
-    return found[0].directory if found else None
+    return found[0].path if found else None
 
 
 def _port_of(listen: str) -> str:
@@ -128,17 +164,19 @@ def _named(port: str) -> Path:
     return state_directory() / f"port-{port}"
 
 
-def _address(directory: Path) -> str:
+def _listener(directory: Path) -> AgentListener:
     try:
-        return (directory / _CLAIM_FILE).read_text("utf-8", "replace").strip()
+        listen, _, cert = os.fsdecode((directory / _CLAIM_FILE).read_bytes()).partition("\n")
     except OSError:
-        return ""
+        return AgentListener("")
+    return AgentListener(listen, Path(cert) if cert else None)
 
 
-def _record(descriptor: int, listen: str) -> None:
+def _record(descriptor: int, listener: AgentListener) -> None:
+    cert = listener.cert.absolute() if listener.cert else ""
     with suppress(OSError):  # the disk may be full
         os.ftruncate(descriptor, 0)
-        os.pwrite(descriptor, f"{listen}\n".encode(), 0)
+        os.pwrite(descriptor, os.fsencode(f"{listener.listen}\n{cert}"), 0)
 
 
 def _is_claimed(directory: Path) -> bool:

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlencode
 from cyclopts import Parameter
 
 from etcdscope.cli.flags.access import Json
-from etcdscope.cli.flags.agent_client import DEFAULT_LISTEN, select_clusters
+from etcdscope.cli.flags.agent_client import select_clusters
 from etcdscope.cli.flags.periods import period_end
 from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
@@ -101,18 +101,18 @@ async def _text(
     from etcdscope.app.data_directory import default_history, running_history
     from etcdscope.app.report_text import report_text
 
-    listen = (agent.options().listen or DEFAULT_LISTEN) if agent.config else None
-    is_local = not (agent.agent or (not agent.config and os.environ.get("ETCDSCOPE_AGENT")))
     directory = _given_directory(data_dir, agent)
-    if is_local and not directory:
-        directory = running_history(listen or DEFAULT_LISTEN)
+    local = None if directory else agent.local()
+    if local:
+        directory = running_history(local.listen)
     if not directory:
         from etcdscope.surfaces.federation.agent import NoAgentRefusal
 
         try:
             return await _from_agent(agent, cluster, request)
         except NoAgentRefusal:
-            if not (is_local and (directory := default_history(listen))):
+            directory = default_history(local.listen if agent.config else None) if local else None
+            if not directory:
                 raise
         notice(f"reading the history in {directory}.")
     return await report_text(directory, cluster, request)

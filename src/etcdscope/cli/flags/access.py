@@ -263,6 +263,9 @@ class Cluster:
             members = {word.partition("=")[0] for word in values[name]}
             rest = getattr(filed, name) or ()
             values[name] = [*values[name], *(w for w in rest if w.partition("=")[0] not in members)]
+        has_password = values.keys() & {"password", "password_file"}
+        if self.user and not has_password and (filed.user or "").startswith(f"{self.user}:"):
+            del values["user"]  # printed steps repeat the name, and the file has NAME:PASSWORD
         return replace(filed, **values)
 
     @property

@@ -36,7 +36,7 @@ class AgentFlags:
         str | None,
         Parameter(
             help="URL or host:port of a running agent. Commands that need one default to"
-            f" ETCDSCOPE_AGENT, or {DEFAULT_AGENT}."
+            f" ETCDSCOPE_AGENT, {DEFAULT_AGENT}, or your only agent on this host."
         ),
     ] = None
     token_file: Annotated[
@@ -72,7 +72,12 @@ class AgentFlags:
             "--token-file or ETCDSCOPE_WRITE_TOKEN" if write else "--token-file or ETCDSCOPE_TOKEN"
         )
         address = AgentAddress(
-            split_url(url).netloc, url, token, option=option, finds_token=not self.token_file
+            split_url(url).netloc,
+            url,
+            token,
+            option=option,
+            finds_token=not self.token_file,
+            fingerprint=self._fingerprint(),
         )
         agent = RemoteAgent(address, seconds)
         try:
@@ -89,6 +94,10 @@ class AgentFlags:
 
     def _default_url(self) -> str:
         return os.environ.get("ETCDSCOPE_AGENT") or DEFAULT_AGENT
+
+    def _fingerprint(self) -> bytes:
+        """Return the SHA-256 of the agent's certificate, if that is known."""
+        return b""
 
     def _default_token(self, *, write: bool) -> str:
         reading = os.environ.get("ETCDSCOPE_TOKEN", "").strip()

@@ -1,4 +1,4 @@
-"""Finds a running agent through the configuration file that it was started with."""
+"""Finds a running agent through its configuration file, or through its data directory."""
 
 import os
 from dataclasses import dataclass
@@ -12,6 +12,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_secret
 
 if TYPE_CHECKING:
+    from etcdscope.app.data_directory import AgentListener
     from etcdscope.cli.monitor.agent_settings import Agent
 
 _LOOPBACK_FOR: Final = {"": "127.0.0.1", "0.0.0.0": "127.0.0.1", "[::]": "[::1]"}  # noqa: S104
@@ -34,16 +35,35 @@ class ConfiguredAgent(AgentFlags):
 
         return agent_options(NO_FLAGS, parse(self.config), os.environ)
 
+    def local(self) -> "AgentListener | None":
+        """Return where the agent on this host listens; None if the user has given a URL."""
+        from etcdscope.app.data_directory import AgentListener, running_agent
+
+        if self.agent:
+            return None
+        if self.config:  # not ETCDSCOPE_AGENT: the file's tokens must not go to another agent
+            options = self.options()
+            return AgentListener(options.listen or DEFAULT_LISTEN, options.listen_cert)
+        if os.environ.get("ETCDSCOPE_AGENT"):
+            return None
+        return running_agent() or AgentListener(DEFAULT_LISTEN)
+
     def _default_url(self) -> str:
-        if self.config is None:
+        if (local := self.local()) is None:
             return super()._default_url()
-        # Not ETCDSCOPE_AGENT: the file's tokens must not go to another agent.
-        options = self.options()
-        host, _, port = (options.listen or DEFAULT_LISTEN).rpartition(":")
+        host, _, port = local.listen.rpartition(":")
         if not port.isdecimal() or int(port) == 0:
             raise SettingsError(f"{self.config}: listen has no fixed port; also give --agent URL.")
-        scheme = "https" if options.listen_cert else "http"
-        return f"{scheme}://{_LOOPBACK_FOR.get(host, host)}:{port}"
+        return f"{'https' if local.cert else 'http'}://{_LOOPBACK_FOR.get(host, host)}:{port}"
+
+    def _fingerprint(self) -> bytes:
+        """The certificate need not name a loopback address, so the very file is trusted."""
+        local = self.local()
+        if not (local and local.cert):
+            return b""
+        from etcdscope.surfaces.web.certificate import fingerprint_of
+
+        return fingerprint_of(local.cert)
 
     def _default_token(self, *, write: bool) -> str:
         if self.config is None:

@@ -27,7 +27,7 @@ from etcdscope.cli.monitor.agents import workers_for
 from etcdscope.cli.monitor.watching import Record, several
 from etcdscope.cli.process.running import run, use_all_descriptors
 from etcdscope.cli.terminal.output import notice
-from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.paths import expand_path, optional_path
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ def serve(
 
     The --config file is reloaded when it changes, and on SIGHUP.
     """
-    from etcdscope.app.data_directory import data_directory
+    from etcdscope.app.data_directory import AgentListener, data_directory
     from etcdscope.app.live import serve as run_agent
     from etcdscope.app.reloading import ConfigReloader
     from etcdscope.cli.configuration.inventory import load_inventory
@@ -60,8 +60,9 @@ def serve(
 
     file = parse(cluster.config)
     chosen = agent_options(agent, file, os.environ)
+    listener = AgentListener(listen_of(chosen), optional_path(chosen.listen_cert))
     with ExitStack() as stack:
-        directory = stack.enter_context(data_directory(chosen.data_dir, listen_of(chosen)))
+        directory = stack.enter_context(data_directory(chosen.data_dir, listener))
         inventory = load_inventory(directory.path if file.path else None)
         seen = fingerprint(file.sources.values())
         file = file.discovered(inventory.discovery)

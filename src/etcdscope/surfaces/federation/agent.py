@@ -63,6 +63,7 @@ class AgentAddress:
     option: str = "--agents-token-file"  # where the token is from, for error messages
     finds_token: bool = False
     server_name: str = ""  # the name in its certificate, if that is not the URL's host
+    fingerprint: bytes = b""  # the SHA-256 of its certificate, which then needs no authority
 
 
 class RemoteAgent:
@@ -135,7 +136,7 @@ class RemoteAgent:
                 return msgspec.json.decode(text, type=shape)
             reason = msgspec.json.decode(text, type=dict[str, str]).get("error", answer.reason)
         except (*MALFORMED, RemoteAgentError, aiohttp.ClientError, OSError) as error:
-            kind = NoAgentRefusal if isinstance(error, aiohttp.ClientConnectorError) else Refusal
+            kind = NoAgentRefusal if type(error) is aiohttp.ClientConnectorError else Refusal
             raise kind(503, f"Cannot use the agent: {self.reason(error)}.") from None
         raise Refusal(answer.status, str(reason))
 
@@ -154,6 +155,7 @@ class RemoteAgent:
             data=body or None,
             headers=sent,
             allow_redirects=False,
+            ssl=aiohttp.Fingerprint(pinned) if (pinned := self.address.fingerprint) else True,
             server_hostname=self.address.server_name or None,
         )
         if self.address.finds_token and (
@@ -169,7 +171,15 @@ class RemoteAgent:
 
     def reason(self, error: Exception) -> str:
         """Return the agent's name, and why it does not respond."""
-        if isinstance(error, MALFORMED):
+        if isinstance(error, aiohttp.ClientConnectorCertificateError):  # it is a ValueError too
+            why = getattr(error.certificate_error, "verify_message", "")
+            error = RemoteAgentError(
+                f"has a certificate that is not trusted ({why}); use a name that it has, and set"
+                " SSL_CERT_FILE to its authority"
+            )
+        elif isinstance(error, aiohttp.ServerFingerprintMismatch):
+            error = RemoteAgentError("does not have the certificate of --listen-cert")
+        elif isinstance(error, MALFORMED):
             error = RemoteAgentError("does not respond like etcdscope")
         if isinstance(error, RemoteAgentError):
             return f"{self.address.name} {error}"

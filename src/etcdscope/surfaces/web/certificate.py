@@ -32,3 +32,14 @@ class ServerCertificate:
             except EtcdError as error:
                 log.warning("%s The agent serves its previous certificate.", error.detail)
         return self._context
+
+
+def fingerprint_of(cert: Path) -> bytes:
+    """Return the SHA-256 of the file's first certificate. Errors: OSError, ``SettingsError``."""
+    from cryptography import x509  # noqa: PLC0415
+    from cryptography.hazmat.primitives.hashes import SHA256  # noqa: PLC0415
+
+    try:
+        return x509.load_pem_x509_certificate(cert.read_bytes()).fingerprint(SHA256())
+    except ValueError:
+        raise SettingsError(f"{cert} has no certificate in PEM.") from None
