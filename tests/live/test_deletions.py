@@ -10,6 +10,7 @@ from tests.versions import SERIES
 
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.deletions import last_deletion
+from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.settings import Access, Security
 from etcdscope.model.finding import Severity
@@ -181,6 +182,22 @@ async def test_the_loss_of_all_keys_pages_and_outlasts_a_restart(tmp_path, compa
 
             await put(lab, b"/registry/secrets/shop/", 200)
             await reaches(second, lambda _: not pages(second.serious))
+
+
+async def test_a_restart_keeps_the_prefixes_of_the_page(tmp_path):
+    async with Lab.start(LabSpec(1, SERIES, "loopback")) as lab:
+        await put(lab, b"/sessions/", 200)
+        await put(lab, b"/tokens/", 100)
+        async with agent(lab, tmp_path) as first:
+            await delete(lab, b"/")
+            await reaches(first, lambda state: last_deletion(state.window) and pages(first.serious))
+
+        async with agent(lab, tmp_path) as second:
+            await reaches(second, lambda state: last_deletion(state.window))
+            (finding,) = keys_deleted(second.state.window)
+
+            assert "deleted: /sessions/ (200) and /tokens/ (100). Revision" in finding.summary
+            assert "--prefix / " in pages(second.serious)[0].runbook[1].run
 
 
 @pytest.mark.slow

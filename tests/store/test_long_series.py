@@ -5,7 +5,7 @@ from pathlib import Path
 from etcdscope.diagnose.step import State
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
-from etcdscope.model.signal import DB_BYTES, DB_BYTES_LONG
+from etcdscope.model.signal import COMPACT_REVISION, COMPACT_REVISION_LONG, DB_BYTES, DB_BYTES_LONG
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
@@ -53,6 +53,20 @@ async def test_sizes_are_restored_after_a_restart(tmp_path: Path) -> None:
     assert 27 <= len(points) <= 30
     assert all(abs(p.value - (p.at - START)) < 60 for p in points if isinstance(p.value, float))
     assert not window.endpoints
+
+
+async def test_one_compaction_is_restored_as_one_step(tmp_path: Path) -> None:
+    async with History.open(tmp_path) as history:
+        for t in range(0, 600, 5):
+            seen = (Observation(COMPACT_REVISION, 900.0 * (t >= 275)),)
+            reading = Reading(SourceName.METRICS, URL, START + t, 0.0, "a1", seen)
+            history.append(C, Evaluation(START + t, (reading,)))
+            await history.flush()
+
+        readings = await restored(history.archive, START + 600)
+
+    points = slide(Window(), readings, START + 600).points("a1", COMPACT_REVISION_LONG)
+    assert {point.value for point in points} == {0.0, 900.0}
 
 
 async def test_nothing_is_restored_from_an_empty_history(tmp_path: Path) -> None:

@@ -223,7 +223,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
     keyspace.Orphan: {"resource": key},
     deletion.DeletedGroup: {"name": key},
     deletion.DeletedScope: {"name": key},
-    deletion.KeyDeletion: {"prefix": key, "unread": prose},
+    deletion.KeyDeletion: {"prefix": key, "unread": prose, "description": prose},
     changes.ChangedKey: _each(key, "key writers"),
     changes.ChangeRow: _each(key, "writer resource namespace prefix top_key"),
     changes.ChangeSummary: {"of": endpoint, "notes": prose},

@@ -16,7 +16,7 @@ from etcdscope.detect.facts.deletions import (
     key_drop,
     last_deletion,
 )
-from etcdscope.detect.families.database.deletions import keys_deleted
+from etcdscope.detect.families.database.deletions import description_in, keys_deleted
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.finding import Limits
@@ -34,7 +34,6 @@ from etcdscope.model.values.deletion import (
     KEYS_BEFORE,
     KEYS_LOST,
     LAST_REVISION,
-    DeletedGroup,
     KeyDeletion,
 )
 from etcdscope.sources.poll import Poll
@@ -221,13 +220,13 @@ def _deletion_from_incident(incident: Incident) -> KeyDeletion | None:
     values = {evidence.signal: evidence.value for evidence in incident.evidence}
     if not values.keys() >= {LAST_REVISION, KEYS_LOST, KEYS_BEFORE, KEYS_AFTER}:
         return None
-    prefix, lost = str(values.get(COMMON_PREFIX, "")), int(values[KEYS_LOST])
+    prefix = str(values.get(COMMON_PREFIX, ""))
     return KeyDeletion(
         revision=int(values[LAST_REVISION]),
-        lost=lost,
+        lost=int(values[KEYS_LOST]),
         keys_before=int(values[KEYS_BEFORE]),
         keys_after=int(values[KEYS_AFTER]),
-        groups=(DeletedGroup(prefix, lost),) if prefix else (),
+        description=description_in(incident.cause_summary or incident.summary),
         prefix=prefix,
         kubernetes=is_kubernetes_key(prefix.encode()),
         unread="" if prefix else "etcdscope has restarted since.",

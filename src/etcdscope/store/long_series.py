@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from math import isnan
 
 from etcdscope.model.reading import Observation, Reading
-from etcdscope.model.signal import LONG_TERM_SIGNALS
+from etcdscope.model.records import replace
+from etcdscope.model.signal import COMPACT_REVISION_LONG, LONG_TERM_SIGNALS
 from etcdscope.model.source import SourceName
 from etcdscope.store.reader import HistoryReader
 
@@ -25,7 +26,9 @@ async def restored(
         for one in wanted:
             long = _BY_NAME[one.signal]
             span = now - long.keep, now - long.every
-            [points] = await archive.charts(cluster, [one], *span, long.every)
+            # A mean would turn one compaction into two steps, which look like a schedule.
+            chart = replace(one, how="max") if long is COMPACT_REVISION_LONG else one
+            [points] = await archive.charts(cluster, [chart], *span, long.every)
             for at, value in zip(points.at.tolist(), points.value.tolist(), strict=True):
                 if not isnan(value) and at < now:
                     found.setdefault((at, one.member), []).append(Observation(long, value))

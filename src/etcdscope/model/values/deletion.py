@@ -34,6 +34,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     ``prefix``: the common prefix of the lost keys, without those that had filled the quota.
     ``estimated``: some keys were only counted, and not compared one by one.
     ``unread``: the reason if the keys could not be read, so that only metrics are available.
+    ``description``: the sentence of an incident from before a restart, in place of the groups.
     """
 
     revision: int = 0
@@ -49,6 +50,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     routine: int = 0
     filler: int = 0
     compared_revision: int = 0
+    description: str = ""
 
     @property
     def expected(self) -> int:

@@ -182,7 +182,14 @@ def _pruning_finding(window: Window, deletion: KeyDeletion) -> Finding:
     )
 
 
+def description_in(summary: str) -> str:
+    """Return the sentence of a summary that says which keys were deleted, or ""."""
+    return summary.rpartition(". Revision ")[0]
+
+
 def _describe_deletion(deletion: KeyDeletion) -> str:
+    if deletion.description:
+        return deletion.description
     summary = f"{count(deletion.lost)} of {count(deletion.keys_before)} keys were deleted"
     if deletion.estimated:
         summary = f"About {summary}"
