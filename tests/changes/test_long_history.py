@@ -132,6 +132,17 @@ async def test_without_temporary_space_a_key_is_created_only_if_its_last_value_i
     assert values == {b"/tail/late": b"last"}
 
 
+async def test_without_temporary_space_since_claims_only_what_it_has_read(lab, monkeypatch):
+    monkeypatch.setattr(spooled, "_MAX_SHARE_OF_FREE_SPACE", 0.0)
+
+    result = (await undelete_with_hooks(lab, b"/app/early", None, since=1.0)).operation
+
+    assert result.status == "unknown"
+    assert "Set TMPDIR" in result.summary
+    assert "compaction" not in result.summary
+    assert "has no deletion" not in " ".join(result.plan.notes)
+
+
 def temporary_content(pid, folder):
     for link in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(OSError):

@@ -13,6 +13,7 @@ from tests.e2e.terminals import terminal
 from tests.lab.looks import metric
 from tests.live.test_operations import alarms, completed, spec
 from tests.operations.simulation import ALARM, MIB, cluster_of
+from tests.undelete.running import step
 
 from etcdscope.backup.covering import covering_backup
 from etcdscope.operations.history_snapshot import defragmentation_reserve
@@ -64,9 +65,17 @@ async def test_a_key_that_only_the_compacted_history_had_comes_back(lab, state_h
     modes = [stat.S_IMODE(one.stat().st_mode) for one in (path, *path.parents[:2])]
     assert modes == [0o600, 0o700, 0o700]
 
-    source = ("--from-snapshot", path, "--from-revision=2")
-    back = await run("undelete", *source, "--prefix=/app/", "--yes", *flags_of(lab))
+    (path.parent / "etcdscope-fix-0123456789abcdef-29990101T000000.000Z.db").touch()
+    home = {"XDG_STATE_HOME": str(state_home)}
+    words = ("undelete", "--prefix=/app/", "--json", *flags_of(lab))
+    by_revision = await run(*words, "--from-revision=2", **home)
+    by_time = await run(*words, "--since=10m", **home)
+    back = await run(*step(by_time.json, str(path)), "--yes")
+    again = await run("fix", "--json", "--dry-run", "--observe=0s", *flags_of(lab), **home)
 
+    assert (by_revision.code, by_time.code) == (2, 3)
+    assert f"{path} --from-revision 2 " in by_revision.json["next_steps"][0]["run"]
+    assert f"An earlier run saved {path}. It contains" in again.json["notes"][-1]
     assert back.code == 0, back.told
     assert (await lab.call("kv/range", key=LOST))["kvs"][0]["value"] == encoded(b"precious")
 

@@ -45,7 +45,9 @@ def reasons(result, state):
     return {one["key"]: one.get("reason", "") for one in result["keys"] if one["state"] == state}
 
 
-async def undelete_with_hooks(lab, prefix, revision, *, asked=None, advanced=lambda *_: None):
+async def undelete_with_hooks(
+    lab, prefix, revision, *, asked=None, advanced=lambda *_: None, since=None
+):
     class Dialog(KeyListDialog):
         async def approves(self):
             if asked:
@@ -57,7 +59,9 @@ async def undelete_with_hooks(lab, prefix, revision, *, asked=None, advanced=lam
 
     timeout = {"command_timeout": HANG_S, "command_timeout_given": True}
     settings = Settings(access=Access(tuple(lab.endpoints), security=security_of(lab), **timeout))
-    request = UndeleteRequest(selection=KeySelection(prefixes=(prefix,)), revision=revision)
+    request = UndeleteRequest(
+        selection=KeySelection(prefixes=(prefix,)), revision=revision, since=since
+    )
     return await undeleting.undelete(settings, request, Dialog("never", json=True))
 
 

@@ -102,6 +102,12 @@ async def test_missing_keys_return_from_history_except_those_with_a_lease(lab):
     assert (await undelete(*flags, "--yes"))["status"] == "nothing-to-do"
 
 
+async def test_a_user_without_the_role_root_is_told_to_use_it(lab):
+    flags = [one.replace("=root", "=reader") for one in await lose(lab, b"/r/", {b"/r/a": b""})]
+
+    assert "the root role" in (await undelete(*flags, "--yes", code=2))["summary"]
+
+
 async def test_nothing_is_written_in_a_dry_run_or_without_consent(lab):
     flags = await lose(lab, b"/b/", numbered(b"/b/", 30) | {b"/b/\x1b[2J": b""})
     before = await revision_of(lab)
@@ -173,11 +179,13 @@ async def test_a_snapshot_saved_after_the_deletion_outlives_the_compaction(lab, 
     oldest = await revision_of(lab)
 
     compacted = await undelete(prefix, revision, *access, "--yes", code=2)
-    latest = await undelete(prefix, snapshot, *access, "--yes")
-    await undelete(prefix, snapshot, revision, *access, "--yes")
+    latest = await undelete(prefix, snapshot, *access, "--yes", code=2)
+    password = f"--password={security_of(lab).password}"
+    await undelete(*step(latest, revision.replace("=", " "))[1:], password, "--yes")
+    again = await undelete(prefix, snapshot, *access, "--yes")
 
     assert f"still has is {oldest}. Use --from-snapshot" in compacted["summary"]
-    assert latest["status"] == "nothing-to-do"
+    assert (latest["status"], again["status"]) == ("refused", "nothing-to-do")
     assert f"use {revision.replace('=', ' ')}." in latest["notes"][0]
     assert await stored(lab, b"/f/") == values
 
@@ -214,7 +222,7 @@ async def test_the_suggested_revision_is_that_of_the_accident_and_not_of_a_clean
     values, revision = await rotate_and_lose(lab, b"/i/")
     flags = ("--prefix=/i/", f"--from-snapshot={await save(lab, tmp_path)}", *flags_of(lab))
 
-    suggested = await undelete(*flags, "--dry-run")
+    suggested = await undelete(*flags, "--dry-run", code=2)
     early = await undelete(*flags, f"--from-revision={revision - 2}", "--dry-run")
     exact = await undelete(*flags, f"--from-revision={revision - 2}", EXACT, "--dry-run")
     await undelete(*flags, "--since=10m", "--yes")
@@ -485,7 +493,8 @@ async def test_a_full_quota_or_an_alarm_refuses_the_run():
     assert "quota of 16 MiB" in full["summary"]
     assert "NOSPACE" in alarmed["summary"]
     assert "run etcdscope fix --endpoints " in alarmed["summary"]
-    assert "run etcdscope backup save DIRECTORY --endpoints " in alarmed["summary"]
+    assert "backup save" not in alarmed["summary"]
+    assert "run etcdscope backup save DIRECTORY --endpoints " in full["summary"]
 
 
 async def test_the_run_stops_short_of_the_quota_if_keys_take_more_space_than_estimated():

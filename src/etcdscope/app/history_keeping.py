@@ -22,8 +22,12 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import size
 from etcdscope.operations.executor import ExecutionListener
-from etcdscope.operations.history_snapshot import HistoryNotKeptError, HistorySnapshots
-from etcdscope.runbooks.history_copy import compaction_of, with_copy, without_copy
+from etcdscope.operations.history_snapshot import (
+    HistoryNotKeptError,
+    HistorySnapshots,
+    newest_snapshot,
+)
+from etcdscope.runbooks.history_copy import SECRETS, compaction_of, with_copy, without_copy
 from etcdscope.runtime.threads import in_thread
 
 _LOSS_NOT_ACCEPTED: Final = (
@@ -64,6 +68,16 @@ class HistoryKeeper:
         except HistoryNotKeptError as error:
             return replace(result, plan=without_copy(result.plan, str(error)))
         return replace(result, plan=with_copy(result.plan, copy), snapshot=copy)
+
+    async def with_earlier_snapshot(self, result: OperationResult) -> OperationResult:
+        """Name the file of an earlier run, which may have been killed after its compaction."""
+        directory = optional_path(self.request.snapshot_directory)
+        if compaction_of(result.plan) or not (
+            path := await in_thread(lambda: newest_snapshot(result.cluster, directory))
+        ):
+            return result
+        note = f"An earlier run saved {path}. {SECRETS} Delete it when you no longer need it."
+        return replace(result, plan=replace(result.plan, notes=(*result.plan.notes, note)))
 
     async def approved_and_saved(self, result: OperationResult) -> OperationResult:
         """Ask for consent, and save the snapshot. The status stays PLANNED if the run may go on."""

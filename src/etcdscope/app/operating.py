@@ -13,7 +13,12 @@ from etcdscope.app.history_keeping import HistoryKeeper, SnapshotDialog
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.commands.operation import OperationRequest, OperationResult, OperationStatus
+from etcdscope.model.commands.operation import (
+    NEEDS_ROOT,
+    OperationRequest,
+    OperationResult,
+    OperationStatus,
+)
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.knowledge.rbac import with_rule
 from etcdscope.model.margin import FollowerLinks
@@ -63,7 +68,6 @@ from etcdscope.runtime.threads import in_thread
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State
 
-NEEDS_ROOT = "etcd denies the permission. Use --user with a user who has the root role."
 # `check` compares the members' data only if it is asked to observe, however briefly.
 HASHING_SECONDS = 1.0
 
@@ -166,9 +170,11 @@ class _Run:
             pause=self.request.pause,
         )
         planned = self._planned(*await executor.prepare(), background)
+        keeper = HistoryKeeper(self.settings, self.request, self.dialog, self.session, self.clock)
+        if self._fixes_cluster:
+            planned = await keeper.with_earlier_snapshot(planned)
         if planned.status is not OperationStatus.PLANNED:
             return planned
-        keeper = HistoryKeeper(self.settings, self.request, self.dialog, self.session, self.clock)
         planned = await keeper.planned(planned)
         manual = by_hand(planned.plan, planned.cluster, background.platform, planned.snapshot)
         planned = replace(planned, runbook=self._runbook(manual, planned.cluster, background))

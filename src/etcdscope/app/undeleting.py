@@ -12,7 +12,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.model.commands.operation import NEEDS_ROOT, OperationResult, OperationStatus
 from etcdscope.model.commands.undelete import UndeleteRequest, UndeleteResult
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
@@ -20,7 +20,7 @@ from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.selection import may_select_objects
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
 from etcdscope.undelete.plain import PlainTarget
-from etcdscope.undelete.run import UndeleteDialog, UndeleteRun
+from etcdscope.undelete.run import UndeleteDialog, UndeleteRun, lacks_root
 from etcdscope.undelete.target import Ledger, UndeleteTarget
 
 if TYPE_CHECKING:
@@ -41,6 +41,8 @@ async def undelete(
             route = await route_to(settings, clock, stack)
             guard = await _guard(route, request, clock, stack)
         except (EtcdError, KubernetesError) as error:
+            if lacks_root(error):
+                return UndeleteResult(OperationResult(OperationStatus.REFUSED, NEEDS_ROOT))
             return UndeleteResult(OperationResult(OperationStatus.UNKNOWN, error.detail))
         target: UndeleteTarget
         if route.kubernetes and may_select_objects(request.selection):

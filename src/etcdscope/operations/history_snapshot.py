@@ -12,7 +12,7 @@ from typing import Final
 
 from etcdscope.backup.covering import SnapshotFile, covering_backup
 from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.naming import snapshot_name
+from etcdscope.backup.naming import cluster_of, snapshot_name
 from etcdscope.backup.results import BackupError, Progress
 from etcdscope.backup.save import save_one
 from etcdscope.backup.source_member import choose_member
@@ -59,8 +59,7 @@ class HistorySnapshots:
         directory = self._directory()
         expected = max(member.db_bytes or 0 for member in _sources(cluster))
         await in_thread(partial(_require_room, directory, expected, cluster, plan))
-        # Under a name of its own, it stays out of the rotation of `backup save`.
-        name = snapshot_name(f"fix-{cluster.id}", datetime.now(UTC))
+        name = snapshot_name(_name_of(cluster), datetime.now(UTC))
         return HistoryCopy(str(directory / name), expected)
 
     async def save(
@@ -101,10 +100,29 @@ class HistorySnapshots:
 
     def _directory(self) -> Path:
         try:
-            return (self.directory or state_directory() / "snapshots").absolute()
+            return _or_default(self.directory)
         except SettingsError as error:
             reason = f"There is no directory for it: {error}. --snapshot-dir names one."
             raise HistoryNotKeptError(reason) from error
+
+
+def newest_snapshot(cluster: ClusterState, directory: Path | None = None) -> Path | None:
+    """Return the last snapshot that ``fix`` has saved of this cluster, if it still exists."""
+    with suppress(SettingsError, OSError):
+        files = _or_default(directory).iterdir()
+        return max(
+            (one for one in files if cluster_of(one.name) == _name_of(cluster)), default=None
+        )
+    return None
+
+
+def _name_of(cluster: ClusterState) -> str:
+    """Under a name of its own, a snapshot stays out of the rotation of `backup save`."""
+    return f"fix-{cluster.id}"
+
+
+def _or_default(directory: Path | None) -> Path:
+    return (directory or state_directory() / "snapshots").absolute()
 
 
 def _sources(cluster: ClusterState) -> list[MemberFacts]:

@@ -33,6 +33,10 @@ CHECK_SHARE: Final = 0.02
 # to the quota, the run waits for that commit before it measures.
 NEAR_QUOTA_BYTES: Final = 64 << 20
 COMMIT_SECONDS: Final = 0.2
+END_NOSPACE: Final = (
+    "A NOSPACE alarm is active. To end it, run etcdscope fix. It saves the old values in a snapshot"
+    " before it compacts. Then run undelete again."
+)
 NO_CONNECTION: Final = (
     "There is no direct connection to etcd. Use --endpoints, --cacert, --cert and --key, or run"
     " this on an etcd node. For Kubernetes objects, --from-snapshot needs only the API server."
@@ -46,7 +50,7 @@ def stored_bytes(old: OldKey) -> int:
 def can_take(cluster: ClusterState, needed_bytes: int) -> Readiness:
     checks = [evaluate(needed, cluster) for needed in CreateMissing.requires]
     if cluster.has_alarm(NOSPACE):
-        checks.append(Readiness(False, "A NOSPACE alarm is active. To end it, run etcdscope fix."))
+        checks.append(Readiness(False, END_NOSPACE))
     checks += (_has_room(member, needed_bytes) for member in cluster.members if member.up)
     return all_of(checks)
 

@@ -13,6 +13,7 @@ from etcdscope.sources.registry.deletion_history import Deletion, DeletionHistor
 from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.sources.registry.reader.snapshot import NoSnapshotError, snapshot_of
 from etcdscope.undelete.accident import Accident
+from etcdscope.undelete.history import USE_SNAPSHOT
 from etcdscope.undelete.old_keys import KeyFilter, ShowProgress
 from etcdscope.undelete.snapshot import last_values, read_file, require_intact
 from etcdscope.undelete.target import UndeleteTarget
@@ -66,6 +67,12 @@ class LiveHistory:
             f"Only the last {count(history.last - history.first)} revisions were searched, since"
             f" watching more would stall the member. {self._no_snapshot}"
         )
+
+    def how_to_reach_further(self, history: DeletionHistory) -> str:
+        """Return the advice for a deletion that may be older than what was searched."""
+        if not history.too_long:
+            return USE_SNAPSHOT
+        return f"etcd has older revisions, which only a snapshot can search. {self._no_snapshot}"
 
     async def add_last_writes(
         self, history: DeletionHistory, deletions: Iterable[Deletion]

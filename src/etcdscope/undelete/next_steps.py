@@ -2,6 +2,8 @@
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
 from typing import Final
 
 from etcdscope.model.commands.undelete import KeySelection, KeyState, UndeleteRequest
@@ -39,13 +41,35 @@ def next_steps(
         yield Step(say, _command(request, min(outside_revision or revision, revision), words))
 
 
+def from_earlier_revision(request: UndeleteRequest, revision: int) -> Step:
+    command = _command(request, revision, _selection_words(request.selection))
+    say = "Unless that deletion was intended, start from the revision before it."
+    return Step(say, command + _export_words(request))
+
+
+def from_snapshot_of_fix(request: UndeleteRequest, path: Path) -> Step:
+    words = [*_selection_words(request.selection), "--from-snapshot", str(path)]
+    moment = request.revision or datetime.fromtimestamp(request.since or 0, UTC)
+    say = "Use the snapshot that fix saved before its last compaction."
+    return Step(say, _command(request, moment, words) + _export_words(request))
+
+
+def _export_words(request: UndeleteRequest) -> str:
+    return f" --export {_quoted(request.export)}" if request.export else ""
+
+
 def command_line(words: Iterable[str | bytes]) -> str:
     return " ".join(map(_quoted, words))
 
 
-def _command(request: UndeleteRequest, revision: int, selection: Sequence[str | bytes]) -> str:
+def _command(
+    request: UndeleteRequest, moment: int | datetime, selection: Sequence[str | bytes]
+) -> str:
     exact = () if request.latest_values else ("--no-latest-values",)
-    source = ("--from-revision", str(revision), *exact)
+    if isinstance(moment, datetime):
+        source = ("--since", f"{moment:%Y-%m-%dT%H:%M:%SZ}", *exact)
+    else:
+        source = ("--from-revision", str(moment), *exact)
     return command_line(("etcdscope", "undelete", *selection, *source, *request.flags))
 
 

@@ -13,18 +13,26 @@ from typing import Final, Protocol
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.commands.operation import CompletedAction, OperationResult, OperationStatus
+from etcdscope.model.commands.operation import (
+    NEEDS_ROOT,
+    CompletedAction,
+    OperationResult,
+    OperationStatus,
+)
 from etcdscope.model.commands.undelete import KeyState, UndeleteRequest, UndeleteResult
+from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, Plan
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
 from etcdscope.model.text.formatting import count
 from etcdscope.operations.executor import GRACE_SECONDS, ExecutionListener
+from etcdscope.operations.history_snapshot import newest_snapshot
 from etcdscope.runbooks.render import render
 from etcdscope.undelete.errors import KeyRejectedError, UndeleteError, UnknownStateError
 from etcdscope.undelete.export import prepare_directory, write_file
-from etcdscope.undelete.guard import ClusterGuard, stored_bytes
-from etcdscope.undelete.next_steps import next_steps
+from etcdscope.undelete.guard import END_NOSPACE, ClusterGuard, stored_bytes
+from etcdscope.undelete.history import USE_SNAPSHOT
+from etcdscope.undelete.next_steps import from_earlier_revision, from_snapshot_of_fix, next_steps
 from etcdscope.undelete.old_keys import OldKeys, Progress
 from etcdscope.undelete.source import KeySource
 from etcdscope.undelete.target import KeyGroup, Ledger, UndeleteTarget
@@ -61,6 +69,7 @@ class UndeleteRun:
     _plan: Plan = field(default_factory=Plan, init=False)
     _writing: bool = field(default=False, init=False)
     _completed: list[CompletedAction] = field(default_factory=list, init=False)
+    _retry: Step | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
         self._source = KeySource(
@@ -79,6 +88,8 @@ class UndeleteRun:
                 return await self._run(stack)
         except (UndeleteError, EtcdError, KubernetesError) as error:
             status = OperationStatus.FAILED if self._writing else _status_before_writing(error)
+            if lacks_root(error):
+                return self._result(status, NEEDS_ROOT)
             return self._result(status, str(error))
 
     async def _run(self, stack: AsyncExitStack) -> UndeleteResult:
@@ -121,6 +132,12 @@ class UndeleteRun:
             raise UndeleteError(f"No key can be created: {self._totals()}.")
         if self._source.blind:
             raise UnknownStateError(self._source.blind)
+        if burst := self._source.passed_over:
+            self._retry = from_earlier_revision(self.request, burst.before)
+            raise UndeleteError(
+                f"Revision {old.revision} is too late: {count(burst.remaining)} of the selected"
+                f" keys went in a deletion that began at revision {burst.before + 1}."
+            )
         summary = (
             f"No selected key of revision {old.revision} is missing. If you expected some, check"
             " the selection, or try an earlier revision."
@@ -193,9 +210,14 @@ class UndeleteRun:
     def _result(self, status: OperationStatus, summary: str) -> UndeleteResult:
         old, ledger, source = self._old, self.ledger, self._source
         unfinished = status not in (OperationStatus.DONE, OperationStatus.NOTHING_TO_DO)
-        if unfinished and self.snapshot is None and old and not (old.incomplete or source.blind):
+        is_at_risk = old and not (self.snapshot or old.incomplete or source.blind)
+        if unfinished and is_at_risk and END_NOSPACE not in summary:
             summary = f"{summary} {SAVE_HISTORY}".strip()
         cluster = self.guard.cluster if self.guard else ClusterState()
+        retry = self._retry
+        if USE_SNAPSHOT in summary and not self.snapshot and (path := newest_snapshot(cluster)):
+            retry = from_snapshot_of_fix(self.request, path)
+            summary = summary.replace(USE_SNAPSHOT, f"Use --from-snapshot {path}, which fix saved.")
         steps = (
             next_steps(self.request, ledger, old.revision, source.outside_revision) if old else ()
         )
@@ -207,14 +229,19 @@ class UndeleteRun:
             identical=ledger.identical,
             outside=ledger.outside,
             candidates=source.candidates,
-            next_steps=tuple(steps),
+            next_steps=(*steps, retry) if retry else tuple(steps),
             files=ledger.files,
         )
+
+
+def lacks_root(error: Exception) -> bool:
+    """Recent releases require the role root even for a status."""
+    return isinstance(error, EtcdError) and "permission denied" in error.code
 
 
 def _status_before_writing(error: UndeleteError | EtcdError | KubernetesError) -> OperationStatus:
     if isinstance(error, UndeleteError):
         refused = not isinstance(error, UnknownStateError)
     else:
-        refused = error.failure is Failure.PERMISSION_DENIED
+        refused = error.failure is Failure.PERMISSION_DENIED or lacks_root(error)
     return OperationStatus.REFUSED if refused else OperationStatus.UNKNOWN

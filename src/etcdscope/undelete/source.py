@@ -8,13 +8,13 @@ from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.undelete import DeletionCandidate, KeyState, UndeleteRequest
 from etcdscope.model.text.formatting import clock, count, day, elapsed
-from etcdscope.sources.registry.bursts import last_large
+from etcdscope.sources.registry.bursts import Burst, last_large
 from etcdscope.sources.registry.deletion_history import DeletionHistory
 from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.undelete.accident import Accident, suggestion
 from etcdscope.undelete.errors import UndeleteError, UnknownStateError
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
-from etcdscope.undelete.history import USE_SNAPSHOT, read_history
+from etcdscope.undelete.history import read_history
 from etcdscope.undelete.later_values import LaterValues
 from etcdscope.undelete.live_history import LiveHistory
 from etcdscope.undelete.old_keys import KeyFilter, OldKeys, ShowProgress
@@ -39,6 +39,7 @@ class KeySource:
     """``blind``: if --since found no deletion, why there may have been one, and what to do.
 
     ``outside_revision``: the last revision that had the keys in the ledger's ``outside``.
+    ``passed_over``: a deletion that began before the chosen revision, and whose keys are missing.
     """
 
     request: UndeleteRequest
@@ -52,6 +53,7 @@ class KeySource:
     candidates: tuple[DeletionCandidate, ...] = field(default=(), init=False)
     blind: str = field(default="", init=False)
     outside_revision: int | None = field(default=None, init=False)
+    passed_over: Burst | None = field(default=None, init=False)
     _live: LiveHistory = field(init=False)
     _later: LaterValues = field(init=False)
     # Why a part of etcd's history was not searched, and the keys deleted in the other part.
@@ -123,6 +125,7 @@ class KeySource:
         if accident is None:
             accident = Accident.find(history, self.target.is_loss, old.revision)
             self._suggest(accident, old.revision)
+            await self._note_passed_over(accident, old.revision)
         later = self._later = LaterValues(old, self.target, spool)
         await later.keep(last_values(file, later.outdating(history, accident.taken_once())))
         await self._name_outside(accident)
@@ -153,16 +156,17 @@ class KeySource:
         start, oldest_time = history.revision_before(since), history.time_of(history.first)
         accident = Accident.find(history, self.target.is_loss, start or 0)
         self.candidates = accident.candidates(accident.chosen)
-        reach = f"revision {history.first}"
+        reach, further = f"revision {history.first}", self._live.how_to_reach_further(history)
         if oldest_time is not None:
             reach += f" ({day(oldest_time)} {clock(oldest_time)})"
         if chosen := accident.chosen:
             if oldest_time is None:
                 self.ledger.warnings.append(_NO_TIMES)
             if chosen is accident.bursts[0] and _may_be_older(accident):
+                advice = "If keys are not listed, use an older snapshot."
                 self.ledger.warnings.append(
                     f"The history that was searched begins at {reach}, and the deletion may have"
-                    " begun before. If keys are not listed, use an older snapshot."
+                    f" begun before. {further if history.too_long else advice}"
                 )
             if earlier := accident.earlier_loss(start or 0):
                 self.ledger.warnings.append(
@@ -171,9 +175,13 @@ class KeySource:
                     f" --from-revision {earlier.before}."
                 )
             return accident, max(chosen.before, history.first)
-        self.notes.append("The history has no deletion of a selected key in that time.")
         if start is None and history.first > 1:
-            self.blind = f"The history that was searched begins at {reach}. {USE_SNAPSHOT}"
+            self.blind = (
+                f"The history that was searched begins at {reach}, and no selected key was deleted"
+                f" after it. {further}"
+            )
+        else:
+            self.notes.append("The history has no deletion of a selected key in that time.")
         if oldest_time is None:
             self.notes.append("For the value of a key that was overwritten, use --from-revision.")
             return accident, history.last
@@ -205,7 +213,7 @@ class KeySource:
         elif start is None and history.first > 1 and not self.blind:
             self.blind = (
                 f"The history that was searched may not reach back to --since."
-                f" {_clocks_may_lag(lag)} {USE_SNAPSHOT}"
+                f" {_clocks_may_lag(lag)} {self._live.how_to_reach_further(history)}"
             )
 
     def _suggest(self, accident: Accident, revision: int) -> None:
@@ -216,6 +224,20 @@ class KeySource:
         self.candidates = accident.candidates(burst)
         if burst and burst.remaining and _misses(burst.before, revision, accident):
             self.notes.append(suggestion(burst))
+
+    async def _note_passed_over(self, accident: Accident, revision: int) -> None:
+        burst = accident.chosen or last_large(accident.bursts)
+        if burst is None or burst.before >= revision:
+            return
+        keys = {one.key for one in burst.deletions if one.finished and not one.superseded}
+        if await self._missing(keys):
+            self.passed_over = burst
+
+    async def _missing(self, keys: set[bytes]) -> set[bytes]:
+        """Without a direct connection, every deleted key counts as missing."""
+        if not (self.guard and self.guard.connect):
+            return keys
+        return keys - {pair.key async for pair in self._reader().pairs(sorted(keys))}
 
     async def _check_live_history(
         self, old: OldKeys, after: int, accident: Accident | None, *, only_values: bool = False
@@ -235,6 +257,8 @@ class KeySource:
                 await live.add_last_writes(history, ours)
             if accident is None and not only_values:
                 accident = Accident.find(history, self.target.is_loss, old.revision)
+                if accident.chosen:  # the snapshot is from before the accident, as it should be
+                    self.passed_over = None
                 if not self.snapshot:
                     self._suggest(accident, old.revision)
             taken = accident.taken_once() if accident else ()
@@ -263,12 +287,10 @@ class KeySource:
             return
         if is_live:  # a watch does not show whether a deleted key had a lease
             await self._live.add_last_writes(accident.history, deletions)
-        missing = {one.key: one.began for one in deletions if not one.leased}
-        if self.guard and self.guard.connect:
-            async for pair in self._reader().pairs(sorted(missing)):
-                del missing[pair.key]
+        began = {one.key: one.began for one in deletions if not one.leased}
+        missing = await self._missing(set(began))
         self.ledger.outside += missing
-        self.outside_revision = min(missing.values()) - 1 if missing else None
+        self.outside_revision = min(began[key] for key in missing) - 1 if missing else None
 
 
 def _clocks_may_lag(lag: float) -> str:

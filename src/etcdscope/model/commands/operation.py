@@ -29,6 +29,9 @@ class OperationRequest(Struct, frozen=True):
     allow_no_snapshot: bool = False
 
 
+NEEDS_ROOT = "etcd denies the permission. Use --user with a user who has the root role."
+
+
 class OperationStatus(StrEnum):
     """How a run ended. The cluster can have changed only if the status is DONE or FAILED."""
 
