@@ -130,7 +130,9 @@ async def test_an_agent_without_receivers_of_its_own_says_so():
 
 
 @pytest.mark.system
-def test_the_command_prints_the_replies_of_the_agents_receivers(capsys):
+def test_the_command_prints_the_replies_of_the_agents_receivers(capsys, monkeypatch):
+    monkeypatch.setenv("ETCDSCOPE_WRITE_TOKEN", "write")
+
     async def run_agent(urls, done):
         async with (
             pagerduty() as service,
