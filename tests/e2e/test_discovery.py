@@ -85,11 +85,11 @@ async def test_an_incident_outlasts_renames_damaged_files_and_restarts(tmp_path,
     assert "Traceback" not in str(served.run)
 
 
-async def test_a_rename_needs_no_data_directory_and_a_silence_knows_the_members(tmp_path, exact):
+async def test_a_rename_needs_no_history_and_a_silence_knows_the_members(tmp_path, exact):
     config = tmp_path / "etcdscope.toml"
     async with Lab.start(THREE) as lab, any_json() as receiver:
         config.write_text(cluster("old", lab.endpoints[:1]) + hook("all", receiver))
-        async with configured("--config", config) as served:
+        async with configured("--config", config, "--no-history") as served:
             await sees_members(served, 3)
             await lab.fault("kill", "m1")
             await until(lambda: events(receiver))

@@ -10,7 +10,8 @@ from typing import Final
 from etcdscope.model.text.regex import regex
 
 _BEGINS: Final = r"(?<![\w/.-])"
-_ARGUMENTS: Final = r"[^;|&)]*"
+# They end before the next call, so that no text is searched once for each call in it.
+_ARGUMENTS: Final = r"(?:(?!\b(?:curl|etcdctl|nc|ssh) )[^;|&)])*"
 # Each pattern fits a call that has no timeout yet.
 _WITH_TIMEOUT: Final = (
     (regex(rf"(?<!timeout \d\d ){_BEGINS}openssl s_client "), r"timeout 10 \g<0>"),
@@ -24,7 +25,7 @@ _WITH_TIMEOUT: Final = (
     ),
 )
 _WAIT: Final = regex(
-    r"\b(?P<loop>until .+?; do (?:echo [\w ]+; )?)sleep (?P<pause>\d+); done(?P<next>; )?"
+    r"\b(?P<loop>until (?:(?!until ).)+?; do (?:echo [\w ]+; )?)sleep (?P<pause>\d+); done(?P<next>; )?"
 )
 _WAIT_SECONDS: Final = 600
 

@@ -344,7 +344,7 @@ class HistoryHandlers:
         watched = presenter.watched
         archive = watched.archive
         if archive is None:
-            raise Refusal(404, "The agent runs without a history.")
+            raise Refusal(404, "There is no history: the agent runs without one.")
         start, stored_as = watched.state(), watched.stored_as()
         history = self.histories[watched.key]
         incidents = await time_travel.incidents_at(history, when)
