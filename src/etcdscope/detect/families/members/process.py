@@ -108,7 +108,9 @@ _CONFIRMING_EVIDENCE = frozenset({"cpu_throttled", "cpu_stolen", "agent_cpu_wait
     runbook=(
         Step(
             "Check for CPU throttling.",
-            "cat /sys/fs/cgroup/$(cut -d: -f3 /proc/$(pidof etcd)/cgroup | head -1)/cpu.stat",
+            # Under cgroups v1, the controller's name is a part of the path.
+            "cat /sys/fs/cgroup/$(grep -Em1 '^0::|[:,]cpu[:,]' /proc/$(pidof etcd)/cgroup"
+            " | cut -d: -f2- | sed s/://)/cpu.stat",
         ),
         restart("Raise the CPU limit, or move other CPU-heavy processes to another host."),
         remedy(Procedure.MOVE_LEADER_AWAY, "Until then, move leadership to another member."),
