@@ -25,7 +25,8 @@ _WITH_TIMEOUT: Final = (
     ),
 )
 _WAIT: Final = regex(
-    r"\b(?P<loop>until (?:(?!until ).)+?; do (?:echo [\w ]+; )?)sleep (?P<pause>\d+); done(?P<next>; )?"
+    r"\b(?P<loop>until (?:(?!until ).)+?; do (?:echo [\w ]+; )?)"
+    r"sleep (?P<pause>\d+); done(?P<next>; )?"
 )
 _WAIT_SECONDS: Final = 600
 
