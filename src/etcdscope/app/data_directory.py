@@ -154,7 +154,7 @@ def _port_of(listen: str) -> str:
 
 
 def _directories(port: str) -> Iterator[Path]:
-    """Yield the directories for a port. Agents can share one if their hosts differ."""
+    """Yield the directories for a port. Agents at different addresses can have the same port."""
     yield state_directory() if port == DEFAULT_PORT or unit_state_directory() else _named(port)
     if not unit_state_directory():
         yield from (_named(f"{port}.{number}") for number in count(2))
