@@ -12,7 +12,7 @@ from etcdscope.sources.consumers import is_of_static_pod
 # The label of a container's series that the runtime's sandbox has.
 _SANDBOX: Final = "POD"
 _MAX_NAME_CHARS: Final = 253
-# Unless it is told to export all units, a kubelet exports only its own and the runtime's.
+# By default, a kubelet exports only its own unit and the runtime's.
 _UNITS_OF_A_KUBELET: Final = 2
 
 
