@@ -38,11 +38,12 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.model.status import Condition, Indication, MemberStatus
 from etcdscope.model.timeseries.measurements import Measurements
-from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window
+from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window, cached_per_window
 
 _ROLES = frozenset(role.value for role in Role)
 
 
+@cached_per_window
 def member_state(window: Window, member: Member) -> MemberState:
     """Return the present state of one member."""
     number = partial(_integer, window, member.id)

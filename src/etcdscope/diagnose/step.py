@@ -45,7 +45,6 @@ from etcdscope.diagnose.triage import (
     with_rationing_noted,
 )
 from etcdscope.diagnose.unserved import without_repetition
-from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.diagnose.verdict import cluster_id, is_unobserved, unpolled_members, verdict
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.cluster import tolerance
@@ -124,7 +123,7 @@ class State(Struct, frozen=True):
     @property
     def incidents(self) -> tuple[Incident, ...]:
         """Return the open incidents, the most urgent first."""
-        return tuple(by_urgency(tracked.shown for tracked in self.tracking.open))
+        return self.tracking.shown
 
     @property
     def notices(self) -> tuple[str, ...]:

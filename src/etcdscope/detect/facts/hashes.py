@@ -9,7 +9,7 @@ from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.cluster import Alarm, Hashed
 from etcdscope.model.signal import ALARMS, DB_BYTES, DB_IN_USE_BYTES, HASHED, REVISION, VERSION
 from etcdscope.model.source import SourceName
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # The polls of one round are closer together than this. Scheduled rounds are further apart.
 HASH_ROUND_SECONDS = 45.0
@@ -25,6 +25,7 @@ class Comparison(Struct, frozen=True):
     minority: tuple[str, ...] = ()  # members that differ from a majority
 
 
+@cached_per_window
 def latest_hash_comparison(window: Window) -> Comparison | None:
     """Return the last comparison of two or more members, if any.
 

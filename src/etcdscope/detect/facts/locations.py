@@ -8,7 +8,7 @@ from etcdscope.model.cluster import Member
 from etcdscope.model.knowledge.place import pod_named_by
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DATA_DIR, PROC_PID, PROCESS_SETUP
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.location import MemberLocation, ProcessSetup
 
 
@@ -17,6 +17,7 @@ def location_of(window: Window, member: Member) -> MemberLocation:
     return updated_location(window, member, known.location if known else MemberLocation())
 
 
+@cached_per_window
 def updated_location(window: Window, member: Member, last_known: MemberLocation) -> MemberLocation:
     """Return the last known location with what the window shows now."""
     location = last_known
@@ -44,6 +45,7 @@ def updated_location(window: Window, member: Member, last_known: MemberLocation)
     return location
 
 
+@cached_per_window
 def process_setup(window: Window, member: str) -> ProcessSetup | None:
     """A host that answers before its member is known is stored under the URL, not the id."""
     urls = (url for url, owner in window.endpoints.items() if owner == member)

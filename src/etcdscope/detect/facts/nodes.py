@@ -162,8 +162,13 @@ def members_used_by(window: Window, pod: StaticPod) -> tuple[str, ...] | None:
 
 def apiservers(window: Window) -> tuple[str, ...]:
     """Return the endpoints of all API servers."""
-    polled = {endpoint for source, endpoint in window.targets if source is SourceName.APISERVER}
-    return tuple(sorted(polled)) if polled and may_serve_kubernetes(window) else ()
+    polled = _polled_apiservers(window)
+    return polled if polled and may_serve_kubernetes(window) else ()
+
+
+@cached_per_window
+def _polled_apiservers(window: Window) -> tuple[str, ...]:
+    return tuple(sorted(url for source, url in window.targets if source is SourceName.APISERVER))
 
 
 def apiserver_name(window: Window, endpoint: str) -> str:

@@ -30,10 +30,15 @@ def detect_platform(window: Window) -> str:
 
 def current_platform(window: Window, last_known: str) -> str:
     """An outage hides the platform, so the last known one holds until all members show none."""
+    return _platform(window, last_known, may_serve_kubernetes(window))
+
+
+@cached_per_window
+def _platform(window: Window, last_known: str, may_be_control_plane: bool) -> str:
     all_seen = window.members and all(window.fresh(m.id, FLAGS) for m in window.members)
     remembered = "" if all_seen else last_known
     candidates = (*_observed_platforms(window), remembered, _by_urls(window))
-    if not may_serve_kubernetes(window):
+    if not may_be_control_plane:
         candidates = tuple(name for name in candidates if name not in CONTROL_PLANE_PLATFORMS)
     return next(filter(None, candidates), "")
 

@@ -6,7 +6,7 @@ WAL writes, ticks, messages to peers and the indexes of Maintenance.Status share
 
 from collections.abc import Sequence
 from itertools import pairwise
-from math import ceil, floor
+from math import ceil, floor, inf
 
 from msgspec import Struct
 
@@ -61,9 +61,10 @@ def blocked_raft_loop(
     window: Window, member: str, min_seconds: float = RAFT_HANG_SECONDS
 ) -> BlockedRaftLoop | None:
     """Return the state of the member's raft loop if it has been blocked for long enough."""
-    points = window.samples(member, RAFT_APPLIED)
-    if window.last(member, RAFT_APPLIED, within=1.5) is None or len(points) < 3:
+    latest = window.columns(member, RAFT_APPLIED).values[-3:]
+    if window.number(member, RAFT_APPLIED, within=1.5) is None or len(set(latest)) > 1:
         return None
+    points = window.samples(member, RAFT_APPLIED)
     applied = points[-1].value
     advanced_at = next((p.at for p in reversed(points) if p.value != applied), points[0].at)
     # A process that did not respond for a while, such as a frozen one, could not write either.
@@ -75,7 +76,7 @@ def blocked_raft_loop(
     if (since := _without_fsync_since(window, member, unchanged[0].at)) is None:
         return None
     # A disk may hang while it is idle. In that case the time counts from the next entry.
-    ahead = [p for p in window.samples(member, RAFT_COMMIT) if p.at >= since and p.value > applied]
+    ahead = [p for p in _commits(window, member, applied) if p.at >= since and p.value > applied]
     waiting = ahead[-1].value - applied if _polls_span(window, ahead, min_seconds) else 0.0
     waiting = waiting or _unsent_entries(window, member, applied, since)
     raft_leader = _other_leader(window, member, since)
@@ -86,6 +87,12 @@ def blocked_raft_loop(
         return None
     was_leader = window.string(member, LEADER, within=60.0) == member
     return BlockedRaftLoop(since, applied, waiting, raft_leader, was_leader)
+
+
+def _commits(window: Window, member: str, beyond: float) -> Sequence[Sample]:
+    """Return the commit indexes, unless none is beyond that index, as in an idle cluster."""
+    highest = max(window.numbers(member, RAFT_COMMIT, over=inf), default=beyond)
+    return window.samples(member, RAFT_COMMIT) if highest > beyond else ()
 
 
 def _has_other_explanation(window: Window, member: str, since: float) -> bool:
@@ -179,8 +186,8 @@ def _other_leader(window: Window, member: str, since: float) -> str:
     response was merely delayed.
     """
     status_leader = window.string(member, LEADER)
-    raft = [p for p in window.points(member, RAFT_LEAD) if p.at >= since][-2:]
-    status = [p for p in window.points(member, LEADER) if p.at >= since][-2:]
+    raft = [p for p in window.points(member, RAFT_LEAD)[-2:] if p.at >= since]
+    status = [p for p in window.points(member, LEADER)[-2:] if p.at >= since]
     if not status_leader or len(raft) < 2 or len(status) < 2:
         return ""
     raft_leaders = {str(p.value) for p in raft}
@@ -213,10 +220,11 @@ def _without_fsync_since(window: Window, member: str, since: float) -> float | N
 
     A member whose entries are not committed yet may complete some after the last that it applied.
     """
+    fsyncs = window.columns(member, WAL_FSYNC)
     counts = [
-        (p.at, p.value.count)
-        for p in window.points(member, WAL_FSYNC)
-        if p.at > since + 0.2 and isinstance(p.value, Histogram)
+        (at, value.count)
+        for at, value in zip(fsyncs.times, fsyncs.values, strict=True)
+        if at > since + 0.2 and isinstance(value, Histogram)
     ]
     same = [at for at, count in counts if count == counts[-1][1]]
     if len(same) == len(counts):

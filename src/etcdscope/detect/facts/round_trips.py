@@ -134,11 +134,11 @@ def own_delay(window: Window, member: str) -> float:
 
 def _last_timed_fsync(window: Window, member: str) -> float:
     """A disk has not become fast because a late agent scrapes it rarely."""
-    steps = Measurements(window, member).histogram_steps(WAL_FSYNC, over=RARE_SCRAPE_SECONDS)
-    written = [step.samples for step in steps if step.samples.count > 0]
-    return written[-1].total / written[-1].count if written else 0.0
+    steps = Measurements(window, member).histogram_steps_back(WAL_FSYNC, over=RARE_SCRAPE_SECONDS)
+    return next((one.total / one.count for _, _, one in steps if one.count > 0), 0.0)
 
 
+@cached_per_window
 def process_delay(window: Window, member: str) -> float:
     """Return the part that also delays requests that involve no peer."""
     reads = window.numbers(member, SERIALIZABLE_SECONDS, over=ROUND_TRIP_LOOKBACK_SECONDS)
@@ -146,6 +146,7 @@ def process_delay(window: Window, member: str) -> float:
     return max(wakeup_delay(window, member), local)
 
 
+@cached_per_window
 def wakeup_delay(window: Window, member: str) -> float:
     """Return the part that involves neither a peer nor a disk."""
     own = waits(window, member)

@@ -1,6 +1,5 @@
 """Whether API servers can write to etcd. Their /readyz only shows that they can read."""
 
-from collections.abc import Iterator
 from itertools import pairwise
 
 from msgspec import Struct
@@ -45,6 +44,7 @@ def storage_writes(window: Window) -> tuple[StorageWrites, ...]:
     return tuple(sorted(intervals, key=lambda writes: -writes.end))
 
 
+@cached_per_window
 def last_write(window: Window) -> float:
     """Return when etcdscope last saw that writes succeed; 0 if it has not."""
     renewals = pairwise(window.samples(KUBERNETES, KUBE_RENEWALS, over=2 * WRITE_MAX_AGE_SECONDS))
@@ -58,7 +58,7 @@ def last_write(window: Window) -> float:
 def any_apiserver_writes(window: Window) -> bool:
     """Return whether the last scrape of any API server counted mostly successful writes."""
     newest = (
-        writes for e in apiservers(window) for writes in [*writes_between_scrapes(window, e)][-1:]
+        writes for e in apiservers(window) for writes in writes_between_scrapes(window, e)[-1:]
     )
     return any(
         writes.succeeded > writes.failed and writes.end > window.now - WRITE_MAX_AGE_SECONDS
@@ -80,22 +80,26 @@ def writes_since_success(window: Window) -> StorageWrites | None:
     )
 
 
-def writes_between_scrapes(window: Window, endpoint: str) -> Iterator[StorageWrites]:
+@cached_per_window
+def writes_between_scrapes(window: Window, endpoint: str) -> tuple[StorageWrites, ...]:
     """Compare scrapes of the same process only: a load balancer may alternate between several."""
     previous: dict[float, tuple[float, float, float]] = {}
+    writes = []
     for at, process in window.samples(endpoint, APISERVER_START, over=2 * WRITE_MAX_AGE_SECONDS):
         succeeded, failed = _counters(window, endpoint, at)
         if before := previous.get(process):
-            yield StorageWrites(before[0], at, succeeded - before[1], failed - before[2])
+            writes.append(StorageWrites(before[0], at, succeeded - before[1], failed - before[2]))
         previous[process] = at, succeeded, failed
+    return tuple(writes)
 
 
 def _counters(window: Window, endpoint: str, at: float) -> tuple[float, float]:
     """Return how many writes had succeeded and failed at the time of a scrape."""
 
     def total(signal: Signal, *keys: str) -> float:
-        samples = (sample for key in keys for sample in window.samples(endpoint, signal, key))
-        return sum(sample.value for sample in samples if sample.at == at)
+        all_series = (window.columns(endpoint, signal, key) for key in keys)
+        values = (value for series in all_series for value in series.values_at(at))
+        return sum(value for value in values if isinstance(value, (int, float)))
 
     if window.keys(endpoint, APISERVER_ETCD_REQUESTS):
         failed = total(APISERVER_ETCD_ERRORS, *_OPERATIONS)

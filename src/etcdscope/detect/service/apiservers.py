@@ -210,7 +210,7 @@ def _pause_in_writes(window: Window, endpoint: str) -> tuple[float, float] | Non
 
 def _by_counters(window: Window, endpoint: str) -> Iterator[Disruption]:
     """Yield what the API server has counted of its own writes to etcd between its last scrapes."""
-    latest = [*writes_between_scrapes(window, endpoint)][-1:]
+    latest = writes_between_scrapes(window, endpoint)[-1:]
     if not latest or window.now - (writes := latest[0]).end > MAX_SCRAPE_AGE_SECONDS:
         return
     counted = partial(

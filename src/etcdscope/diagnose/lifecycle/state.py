@@ -1,6 +1,7 @@
 """The open incidents, and what else the lifecycle remembers between evaluations."""
 
 from collections.abc import Mapping
+from functools import cached_property
 from math import inf
 from typing import Self
 
@@ -11,6 +12,7 @@ from etcdscope.diagnose.lifecycle.outage import Outage
 from etcdscope.diagnose.lifecycle.phases import TRANSITIONS, Phase, Trigger
 from etcdscope.diagnose.load import loudest_writers
 from etcdscope.diagnose.tracks import Key, Track
+from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.model.decision import Decision
 from etcdscope.model.finding import Finding, Limits
 from etcdscope.model.incident import Incident
@@ -94,7 +96,7 @@ class OpenIncident(Struct, frozen=True):
         return wording.with_elections(shown, self.elections)
 
 
-class Tracking(Struct, frozen=True):
+class Tracking(Struct, frozen=True, dict=True):
     """What the lifecycle remembers from one evaluation to the next."""
 
     tracks: Mapping[Key, Track] = field(default_factory=dict)
@@ -104,3 +106,8 @@ class Tracking(Struct, frozen=True):
     # Incidents that have recently closed, or that go on with a milder cause, oldest first.
     closed: tuple[Incident, ...] = ()
     decisions: tuple[Decision, ...] = ()  # the rule decisions of the last evaluation
+
+    @cached_property
+    def shown(self) -> tuple[Incident, ...]:
+        """Return the open incidents for display, the most urgent first."""
+        return tuple(by_urgency(tracked.shown for tracked in self.open))

@@ -8,6 +8,7 @@ Three problems are solved here, so that no detector has to know about them:
 - A series that is absent until its first increment counts from 0.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from math import inf
@@ -118,13 +119,15 @@ class Measurements(Struct, frozen=True, gc=False):
 
     def steps(self, signal: Signal, key: str = "", *, over: float = inf) -> list[Growth]:
         """Return the growth from each scrape to the next within a span, oldest first."""
+        return [*self.steps_back(signal, key, over=over)][::-1]
+
+    def steps_back(self, signal: Signal, key: str = "", *, over: float = inf) -> Iterator[Growth]:
+        """Yield the same steps, newest first. Only those that are taken are computed."""
         since = self.window.now - over
-        points = zip(*_span(self.window, self.id, signal, key, over), strict=True)
-        return [
-            Growth(start, end, _increase(before, after))
-            for (start, before), (end, after) in pairwise(points)
-            if since <= start < end
-        ]
+        times, values = _span(self.window, self.id, signal, key, over)
+        for last in range(len(times) - 1, 0, -1):
+            if since <= (start := times[last - 1]) < times[last]:
+                yield Growth(start, times[last], _increase(values[last - 1], values[last]))
 
     def recent_steps(self, signal: Signal, key: str = "") -> tuple[Growth, ...] | Unknown:
         """Return at least two steps that cover ``SUSTAINED_GROWTH_SECONDS``, newest first."""
@@ -214,15 +217,23 @@ class Measurements(Struct, frozen=True, gc=False):
 
     def histogram_steps(self, signal: Signal, *, over: float = inf) -> list[HistogramGrowth]:
         """Return the samples from each scrape to the next, oldest first."""
-        points = zip(*_span(self.window, self.id, signal, "", over), strict=True)
-        return [
-            HistogramGrowth(start, end, after.since(before))
-            for (start, before), (end, after) in pairwise(points)
-            if isinstance(before, Histogram)
-            and isinstance(after, Histogram)
-            and after.follows(before)
-            and end >= self.window.now - max(over, self.scrape_interval)
-        ]
+        return [*self.histogram_steps_back(signal, over=over)][::-1]
+
+    def histogram_steps_back(
+        self, signal: Signal, *, over: float = inf
+    ) -> Iterator[HistogramGrowth]:
+        """Yield the same steps, newest first. Only those that are taken are computed."""
+        since = self.window.now - max(over, self.scrape_interval)
+        times, values = _span(self.window, self.id, signal, "", over)
+        for last in range(len(times) - 1, 0, -1):
+            before, after = values[last - 1], values[last]
+            if (
+                times[last] >= since
+                and isinstance(before, Histogram)
+                and isinstance(after, Histogram)
+                and after.follows(before)
+            ):
+                yield HistogramGrowth(times[last - 1], times[last], after.since(before))
 
     # --- gauges ----------------------------------------------------------------------------------
 
@@ -275,15 +286,18 @@ def _span(
     """Return times and values of the span, and of the point before it."""
     series, since = window.columns(subject, signal, key), window.now - over
     first = series.first_from(since)
-    if window.interval or series.newest.at > window.now - window.scrape_interval(subject, signal):
-        first = min(first, len(series) - 1)  # include at least two scrapes
+    if first == len(series.times) and (
+        window.interval or series.newest.at > window.now - window.scrape_interval(subject, signal)
+    ):
+        first -= 1  # include at least two scrapes
     if first > 0 or not _starts_at_zero(signal):
         first = max(first - 1, 0)
         return series.times[first:], series.values[first:]
     appeared_at = series.times[0] if series else inf
     scrapes = _scrape_times(window, subject)
-    absent = [at for at in scrapes if window.now - signal.keep <= at < appeared_at]
-    first = min(sum(at < since for at in absent), len(absent) + len(series) - 1)
+    kept = bisect_left(scrapes, window.now - signal.keep)
+    absent = scrapes[kept : bisect_left(scrapes, appeared_at)]
+    first = min(bisect_left(absent, since), len(absent) + len(series) - 1)
     absent = absent[max(first - 1, 0) :]
     return [*absent, *series.times], [*[0.0] * len(absent), *series.values]
 
@@ -323,7 +337,7 @@ def _recent_steps(
         return unknown
     over = SUSTAINED_GROWTH_SECONDS + _MAX_AGE_SCRAPES * measurements.scrape_interval
     merged: list[Growth] = []
-    for step in reversed(measurements.steps(signal, key, over=over)):
+    for step in measurements.steps_back(signal, key, over=over):
         if merged and merged[-1].seconds < _MIN_STEP_SECONDS:
             merged[-1] = Growth(step.start, merged[-1].end, merged[-1].increase + step.increase)
         else:

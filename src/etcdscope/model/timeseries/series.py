@@ -1,8 +1,8 @@
 """Compact, immutable storage for the time series of a window."""
 
 from array import array
-from bisect import bisect_left
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import repeat
 from math import inf
@@ -25,7 +25,7 @@ Values: TypeAlias = "array[float] | tuple[Value, ...]"
 SeriesCache: TypeAlias = dict[tuple[Hashable, ...], Any]
 _ARRAY_TYPECODES: Final[Mapping[type, str]] = {float: "d", int: "q"}
 # Creates a Point three times as fast as its constructor.
-_new_tuple: Final = tuple.__new__
+_new_tuple: Final[Callable[[type[Point], tuple[float, Value]], Point]] = tuple.__new__
 
 
 @dataclass(slots=True)
@@ -60,8 +60,9 @@ class Columns(Sequence[Point]):
         # Frequently polled series are rarely identical.
         if type(values[0]) is float and len(values) < 4:
             series_key = (id(self), first, *times, *values, *map(type, values))
-            if (cached := cache.get(series_key)) is not None:
-                return cast("Columns", cached)
+            cached: Columns | None = cache.get(series_key)
+            if cached is not None:
+                return cached
         times_key = (id(self.times), first, *times)
         if (all_times := cache.get(times_key)) is None:
             all_times = cache[times_key] = self.times[first:] + array("d", times)
@@ -74,6 +75,14 @@ class Columns(Sequence[Point]):
     def first_from(self, time: float) -> int:
         """Return the index of the first point at that time or later."""
         return bisect_left(self.times, time)
+
+    def values_at(self, time: float) -> Values:
+        """Return the values of the points that have exactly this time."""
+        return self.values[bisect_left(self.times, time) : bisect_right(self.times, time)]
+
+    def tail(self, first: int) -> tuple[Point, ...]:
+        """Return the points from that index on."""
+        return tuple(_points(self.times[first:], self.values[first:]))
 
     def __len__(self) -> int:
         return len(self.times)
@@ -117,4 +126,4 @@ def _concatenate(old: Values, new: Sequence[Value]) -> Values:
 
 
 def _points(times: Iterable[float], values: Iterable[Value]) -> Iterator[Point]:
-    return cast("Iterator[Point]", map(_new_tuple, repeat(Point), zip(times, values)))  # noqa: B905
+    return map(_new_tuple, repeat(Point), zip(times, values))  # noqa: B905

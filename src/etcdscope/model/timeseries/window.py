@@ -8,6 +8,7 @@ that polls the members.
 """
 
 from array import array
+from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import wraps
 from itertools import groupby
@@ -57,7 +58,9 @@ class Sample(NamedTuple):
 
 
 _NUMBER_TYPES = (int, float)
+_METRICS = SourceName.METRICS  # a global is read several times as fast as a member of an enum
 _NO_SERIES: Mapping[str, Columns] = {}
+_NOT_CACHED: Any = object()
 
 
 def cached_per_window(
@@ -74,9 +77,8 @@ def cached_per_window(
         if memo is None:
             return function(window, *args, **kwargs)
         key = (function, args, tuple(kwargs.items())) if kwargs else (function, args)
-        try:
-            result: R = memo[key]
-        except KeyError:
+        result: R = memo.get(key, _NOT_CACHED)
+        if result is _NOT_CACHED:
             result = memo[key] = function(window, *args, **kwargs)
         return result
 
@@ -125,14 +127,17 @@ class Window(Struct, frozen=True):
 
     @property
     def voters(self) -> tuple[Member, ...]:
-        return tuple(m for m in self.members if not m.is_learner)
+        return tuple([m for m in self.members if not m.is_learner])
 
     @property
     def quorum(self) -> int:
         return quorum(len(self.voters))
 
     def member(self, member_id: str) -> Member | None:
-        return next((m for m in self.members if m.id == member_id), None)
+        for member in self.members:  # hot path
+            if member.id == member_id:
+                return member
+        return None
 
     def label(self, member_id: str) -> str:
         member = self.member(member_id)
@@ -157,12 +162,12 @@ class Window(Struct, frozen=True):
         series = self.series.get((member, signal), _NO_SERIES).get(key)
         if series is None:
             return ()
-        return series if over is None else series[series.first_from(self.now - over) :]
+        return series if over is None else series.tail(series.first_from(self.now - over))
 
     def values(self, member: str, signal: Signal, key: str = "", *, over: float) -> Sequence[Value]:
         """Return the values of the last ``over`` seconds; much faster than ``points``."""
-        series = self.columns(member, signal, key)
-        return series.values[series.first_from(self.now - over) :]
+        series = self.series.get((member, signal), _NO_SERIES).get(key, NO_POINTS)  # hot path
+        return series.values[bisect_left(series.times, self.now - over) :]
 
     def changes(
         self, member: str, signal: Signal, key: str = "", *, over: float | None = None
@@ -190,9 +195,12 @@ class Window(Struct, frozen=True):
         The maximum age is ``within`` seconds, by default ``signal.fresh``. It is longer for members
         that are polled infrequently.
         """
-        point = self.series.get((member, signal), _NO_SERIES).get(key, NO_POINTS).newest
+        series = self.series.get((member, signal), _NO_SERIES).get(key, NO_POINTS)
+        if series is NO_POINTS:
+            return None
+        point = series.newest
         if point.at >= self.now - (within or signal.fresh):
-            return None if point is NO_POINTS.newest else point
+            return point
         if point.at >= self.now - self._slow_poll_max_age(member, signal, within):
             return point
         return point if not within and self._is_confirmed(member, signal, point) else None
@@ -230,14 +238,16 @@ class Window(Struct, frozen=True):
 
     def pod_poll_interval(self, member: str) -> float:
         """Return the last known interval of polls through the pod in seconds, or 0 if none."""
-        return max(_numbers(self.columns(member, POD_POLL_INTERVAL).values[-1:]), default=0.0)
+        seconds = self.columns(member, POD_POLL_INTERVAL).newest.value
+        return seconds if isinstance(seconds, (int, float)) else 0.0
 
     def scrape_interval(self, member: str, signal: Signal) -> float:
         """Return the --scrape-interval if it is set and applies to the signal, otherwise 0."""
-        is_set = (member, SCRAPE_INTERVAL) in self.series
-        if not is_set or self.source_of(member, signal) is not SourceName.METRICS:
+        source = self.source_of(member, signal) if signal.fallbacks else signal.read_by
+        if source is not _METRICS:
             return 0.0
-        return max(_numbers(self.columns(member, SCRAPE_INTERVAL).values[-1:]), default=0.0)
+        seconds = self.columns(member, SCRAPE_INTERVAL).newest.value
+        return seconds if isinstance(seconds, (int, float)) else 0.0
 
     def denies_status(self, member: str) -> bool:
         """Return whether the member has denied Status since it last answered it."""
@@ -292,7 +302,9 @@ class Window(Struct, frozen=True):
     ) -> tuple[Sample, ...]:
         """Return the numeric points, oldest first."""
         series = self.columns(member, signal, key)
-        points = series[0 if over is None else series.first_from(self.now - over) :]
+        if series is NO_POINTS:
+            return ()
+        points = series.tail(0 if over is None else series.first_from(self.now - over))
         if isinstance(series.values, tuple):  # not all are numbers
             points = tuple([p for p in points if isinstance(p[1], _NUMBER_TYPES)])
         return cast("tuple[Sample, ...]", points)
@@ -325,6 +337,7 @@ class Window(Struct, frozen=True):
             if isinstance(point.value, (int, float)) and isinstance(value, (int, float)):
                 yield point.value, value
 
+    @cached_per_window
     def polled_url(self, member: str) -> str:
         """Return the polled URL of the member, else one that it advertises."""
         polled = {endpoint for _, endpoint in self.targets}
