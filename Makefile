@@ -229,7 +229,7 @@ format: $(VENV)/dev ## format the code with ruff
 	$(BIN)/ruff check --fix .
 
 .PHONY: docs
-docs: reference site ## generate the reference docs and the dashboards, and build the site
+docs: reference site ## generate the reference docs, the completion scripts and the dashboards, and build the site
 
 .PHONY: site
 site: $(VENV)/dev ## build the manual's site into build/site/html; fails on a broken link
@@ -242,6 +242,7 @@ reference: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python -m tools.scheduling_page
 	$(BIN)/python -m tools.platforms_page
 	$(BIN)/python -m tools.commands_page
+	$(BIN)/python -m tools.completion_scripts
 	$(BIN)/python -m tools.api_page
 	$(BIN)/python -m tools.configuration_page
 	$(BIN)/python -m tools.dashboards

@@ -268,8 +268,6 @@ def test_explain_prints_a_page_or_an_object(capsys: pytest.CaptureFixture[str]) 
     assert json.loads(capsys.readouterr().out)["kind"] == "cause"
 
 
-@pytest.mark.exhaustive
-@pytest.mark.sampled(1)
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_completion_knows_commands_and_flags(
     shell: str, capsys: pytest.CaptureFixture[str]

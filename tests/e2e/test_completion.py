@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -118,6 +119,29 @@ def test_every_command_is_offered(script: Path) -> None:
     offered = press_tab(script, "")
 
     assert {"check", "watch", "top", "serve", "replay", "logs", "explain", "lab"} <= offered
+
+
+def test_the_packaged_scripts_are_up_to_date() -> None:
+    done = subprocess.run(
+        [sys.executable, "-m", "tools.completion_scripts", "--check"],
+        capture_output=True,
+        text=True,
+        check=False,
+        cwd=Path(__file__).parents[2],
+    )
+
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_commands_of_another_distribution_are_offered(tmp_path: Path) -> None:
+    (tmp_path / "other.py").write_text("def add(app):\n    app.command(lambda: 0, name='wave')\n")
+    (metadata := tmp_path / "other-1.dist-info").mkdir()
+    (metadata / "METADATA").write_text("Name: other\nVersion: 1\n")
+    (metadata / "entry_points.txt").write_text("[etcdscope.commands]\nother = other:add\n")
+    ran = run("completion", "bash", PYTHONPATH=os.pathsep.join([str(tmp_path), *sys.path]))
+    (script := tmp_path / "script").write_text(ran.stdout)
+
+    assert press_tab(script, "wa") == {"watch", "wave"}
 
 
 @pytest.mark.sampled(1)

@@ -23,6 +23,7 @@ TEXTS = [file for table in TABLES for file in files(table)]
 EXPECTED_FILES = (
     r"etcdscope/(\w+/)*(?!test_|conftest)\w+\.py",
     r"etcdscope/(__init__\.pyi|py\.typed)",
+    r"etcdscope/cli/completions\.json\.zst",
     r"etcdscope/etcd/proto/descriptors\.binpb",
     r"etcdscope/(reference|surfaces/grafana)/\w+\.json",
     r"etcdscope/surfaces/web/benchmarks\.md",

@@ -7,11 +7,15 @@ that are given `app`. Finding them takes 30 ms, which `check` does not have to s
 import functools
 import inspect
 import sys
+from typing import TYPE_CHECKING
 
 from cyclopts import App, Group
 
 from etcdscope import __version__
 from etcdscope.cli import PROGRAM
+
+if TYPE_CHECKING:
+    from importlib.metadata import EntryPoints
 
 # By the heading in --help: each command's module and function, and its summary.
 COMMANDS = {
@@ -53,7 +57,7 @@ COMMANDS = {
         "setup.rules:rules": "Prints alerting rules for Prometheus, or audits yours.",
         "setup.grafana:dashboard": "Prints dashboards for Grafana.",
         "setup.mcp:mcp": "Serves read-only tools to AI assistants (MCP).",
-        "diagnose.explain:completion": "Prints the completion script of a shell.",
+        "setup.completion:completion": "Prints the completion script of a shell.",
     },
 }
 FLAGS = Group("Flags", sort_key=9)
@@ -83,7 +87,7 @@ for _position, (_heading, _commands) in enumerate(COMMANDS.items()):
             f"{_PACKAGE}.{_function}", name=_name, sort_key=_order, group=_group, help=_help
         )
 app.command(
-    f"{_PACKAGE}.diagnose.explain:install_completion",
+    f"{_PACKAGE}.setup.completion:install_completion",
     name="--install-completion",
     group=FLAGS,
     help="Installs completion of commands, flags and paths.",
@@ -115,9 +119,14 @@ def extend(word: str = "") -> None:
         )
 
 
-@functools.cache
-def _add_installed() -> None:
+def extensions() -> "EntryPoints":
+    """Return the entry points of the installed distributions that add commands."""
     from importlib.metadata import entry_points
 
-    for entry in entry_points(group="etcdscope.commands"):
+    return entry_points(group="etcdscope.commands")
+
+
+@functools.cache
+def _add_installed() -> None:
+    for entry in extensions():
         entry.load()(app)

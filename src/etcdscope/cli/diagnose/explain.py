@@ -1,14 +1,11 @@
-"""explain, completion."""
+"""explain."""
 
-import sys
 from typing import Annotated
 
 from cyclopts import Parameter
 
-from etcdscope.cli.completion import Shell, completion_script
 from etcdscope.cli.diagnose.explain_input import ExplainArguments, answer
 from etcdscope.cli.flags.access import Output
-from etcdscope.etcd.errors import SettingsError
 
 
 def _names(_context: object) -> list[str]:
@@ -54,32 +51,3 @@ def explain(
 ) -> int:
     """Explain a log, the output of etcdctl, an error, an alert, a metric or a term."""
     return answer(ExplainArguments(words, json, output.color, runs_in or "", verbose))
-
-
-def completion(
-    shell: Annotated[Shell, Parameter(help="Shell for which to print the script.")],
-) -> int:
-    """Print a script that completes commands, flags and paths."""
-    sys.stdout.write(completion_script(shell))
-    return 0
-
-
-def install_completion(
-    *,
-    shell: Annotated[Shell | None, Parameter(help="Shell; the current one by default.")] = None,
-) -> int:
-    """Install completion of commands, flags and paths for new shells."""
-    from cyclopts.completion.detect import ShellDetectionError, detect_shell
-
-    from etcdscope.cli.commands import app
-
-    try:
-        found = shell or detect_shell()
-    except ShellDetectionError:
-        found = None
-    if found is None or found == "powershell":
-        raise SettingsError("unknown shell: write --install-completion --shell bash.")
-    path = app.install_completion(shell=found)
-    path.write_text(completion_script(found))
-    sys.stdout.write(f"Installed {path}; open a new {found} to use it.\n")
-    return 0
