@@ -4,9 +4,10 @@ Objects become maps with their type: ``{"!": "cluster.Member", …fields}``. ``s
 lists the classes and their stored names.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
 from functools import cache
+from operator import call
 from types import UnionType
 from typing import Any, Final, Literal, Union, get_args, get_type_hints
 
@@ -20,6 +21,7 @@ _LEAST, _PAST = -(2**63), 2**64  # range of msgpack's integers
 
 Plain = Any  # a type of msgpack: None, numbers, text, bytes, lists, and maps with a tag
 Made = Any  # any value of the model
+_Check = Callable[[Made], bool]
 
 
 class UnknownFact(ValueError):
@@ -100,38 +102,49 @@ def made(value: Plain) -> Made:
         kind: Any = _CLASS_OF[tag]
         if issubclass(kind, Enum):
             return kind(made(value["="]))
-        fields = _fields(kind).items()  # some versions stored a field under its present name
-        found = {name: at for name, stored in fields for at in (name, stored) if at in value}
-        return _checked(kind, {name: made(value[at]) for name, at in found.items()})
+        return kind(**_checked_fields(kind, value))
     except (TypeError, ValueError, KeyError, AttributeError, NameError) as error:
         raise UnknownFact(f"{value.get(_TAG)}: {error}") from error
 
 
-def _checked(kind: Made, fields: Mapping[str, Made]) -> Made:
-    """Make an object. Errors: TypeError, if a field has another type than the class declares."""
-    declared = _declared(kind)
-    for name, value in fields.items():
-        if not _fits(value, declared[name]):
-            raise TypeError(f"{name} is no {declared[name]}")
-    return kind(**fields)
+def _checked_fields(kind: Made, stored: Mapping[str, Plain]) -> dict[str, Made]:
+    """Errors: TypeError, if a field has another type than the class declares."""
+    fields = {}
+    for name, stored_as, hint, fits in _declared(kind):
+        # Some versions stored a field under its present name.
+        at = stored_as if stored_as in stored else name
+        if at in stored:
+            fields[name] = value = made(stored[at])
+            if not fits(value):
+                raise TypeError(f"{name} is no {hint}")
+    return fields
 
 
 @cache
-def _declared(kind: Made) -> Mapping[str, Any]:
-    return get_type_hints(kind)
+def _declared(kind: Made) -> list[tuple[str, str, Made, _Check]]:
+    hints = get_type_hints(kind)
+    return [(name, at, hints[name], _check(hints[name])) for name, at in _fields(kind).items()]
 
 
-def _fits(value: Made, hint: Made) -> bool:
+def _check(hint: Made) -> _Check:
+    """Return a test for values of that type. Inspecting the hint takes far longer than a test."""
     if hint is float or hint is int:
-        return isinstance(value, (int, float))
+        return lambda value: isinstance(value, (int, float))
     kind: Made = getattr(hint, "__origin__", hint)
-    parts = get_args(hint)
+    if kind is Literal:
+        return lambda value: isinstance(value, str)
+    parts = [_check(part) for part in get_args(hint) if part is not ...]
     if kind is Union or isinstance(hint, UnionType):
-        return any(_fits(value, one) for one in parts)
-    if kind is Literal or not (parts and isinstance(value, kind)):
-        return isinstance(value, str if kind is Literal else kind)
-    if isinstance(value, Mapping):
-        return all(_fits(k, parts[0]) and _fits(v, parts[1]) for k, v in value.items())
-    if kind is tuple and parts[-1] is not ...:
-        return len(value) == len(parts) and all(map(_fits, value, parts))
-    return all(_fits(item, parts[0]) for item in value)
+        return lambda value: any(fits(value) for fits in parts)
+    if not parts:
+        return lambda value: isinstance(value, kind)
+    fits_items = _check_of_items(hint, parts)
+    return lambda value: isinstance(value, kind) and fits_items(value)
+
+
+def _check_of_items(hint: Made, parts: Sequence[_Check]) -> _Check:
+    if issubclass(hint.__origin__, Mapping):
+        return lambda value: all(map(parts[0], value)) and all(map(parts[1], value.values()))
+    if hint.__origin__ is tuple and get_args(hint)[-1] is not ...:
+        return lambda value: len(value) == len(parts) and all(map(call, parts, value))
+    return lambda value: all(map(parts[0], value))
