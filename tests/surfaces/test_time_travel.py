@@ -271,3 +271,26 @@ def test_a_past_state_lists_the_members_although_all_were_down():
     state = time_travel.rebuilt(State(()), recorded, ())
 
     assert [(member.name, member.reachable) for member in state.verdict.members] == [("m1", False)]
+
+
+def test_a_past_state_gives_each_failure_to_the_member_that_had_the_endpoint():
+    url = "http://127.0.0.1:2379"
+
+    def evaluation(now, member):
+        listed = Observation(MEMBER_LIST, MemberList((Member(member, "m1", (), (url,)),)))
+        return Evaluation(
+            now, (Reading(SourceName.MEMBERS, url, now, member=member, observations=(listed,)),)
+        )
+
+    refused = Reading(SourceName.PORTS, url, 102.0, failure=Failure.REFUSED)
+    evaluations = [
+        evaluation(100.0, "a1"),
+        Evaluation(102.0, (refused,)),
+        *(evaluation(now, "a1") for now in (103.0, 104.0)),
+        *(evaluation(now, "b2") for now in (105.0, 106.0, 107.0)),
+    ]
+
+    window = time_travel.rebuilt(State(()), time_travel.Recorded(evaluations), ()).window
+
+    assert [member.id for member in window.members] == ["b2"]
+    assert window.targets[SourceName.PORTS, url].member == "a1"

@@ -7,7 +7,7 @@ quantiles. Incidents are shown as they were reported at that time, with the impa
 
 from collections.abc import Iterable, Sequence
 from heapq import merge
-from itertools import pairwise
+from itertools import groupby, pairwise
 from math import isnan
 from statistics import median
 from typing import Final, NamedTuple
@@ -21,7 +21,7 @@ from etcdscope.diagnose.risks import redundancy
 from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
-from etcdscope.model.cluster import Member, Role
+from etcdscope.model.cluster import Member, MemberList, Role
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, Incident, MemberState, Verdict
@@ -160,22 +160,39 @@ def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> 
         began=evaluations[0].now,
         interval=scrape_interval(evaluations, start.window.interval),
     )
-    # Which member list is trusted depends on when it is read. All else can be added at once.
-    pending: list[Reading] = []
-    for evaluation in evaluations:
-        pending += evaluation.readings
-        if evaluation is evaluations[-1] or _has_member_list(evaluation):
-            window, pending = slide(window, pending, evaluation.now), []
+    for batch in _batches(evaluations):
+        readings = [reading for evaluation in batch for reading in evaluation.readings]
+        window = slide(window, readings, batch[-1].now)
     window = replace(window, statuses=statuses_of(incidents), memo={})
-    window = replace(window, statuses=statuses(window), memo=None)
+    # The detectors, the verdict and the view need the same facts, and no reading will follow.
+    window = replace(window, statuses=statuses(window), memo={})
     detectors = scrape_detectors(window.interval) if window.interval else start.detectors
     judged = run_detectors(detectors, window, start.limits)
     return _as_then(replace(start, judged=judged), window, incidents)
 
 
-def _has_member_list(evaluation: Evaluation) -> bool:
-    lists = (r for r in evaluation.readings if r.source in _MEMBER_LIST_SOURCES)
-    return any(one.signal is MEMBER_LIST for reading in lists for one in reading.observations)
+def _batches(evaluations: Sequence[Evaluation]) -> list[Sequence[Evaluation]]:
+    """Split into as few batches as give the window the same members as single evaluations would.
+
+    Which member list is trusted depends on when it is read, unless all are alike. So a batch ends
+    with the first and with the last of each series of equal lists, and wherever lists disagree.
+    """
+    listing = [(n, lists) for n, one in enumerate(evaluations, 1) if (lists := _member_lists(one))]
+    ends = {0, len(evaluations)}
+    for lists, alike in groupby(listing, key=lambda one: one[1]):
+        numbers = [number for number, _ in alike]
+        ends.update(numbers if len(lists) > 1 else (numbers[0], numbers[-1]))
+    return [evaluations[begin:end] for begin, end in pairwise(sorted(ends))]
+
+
+def _member_lists(evaluation: Evaluation) -> set[tuple[Member, ...]]:
+    return {
+        one.value.members
+        for reading in evaluation.readings
+        if reading.source in _MEMBER_LIST_SOURCES
+        for one in reading.observations
+        if one.signal is MEMBER_LIST and isinstance(one.value, MemberList)
+    }
 
 
 def _window_of(members: Sequence[MemberState], persisted: PersistedState) -> Window:
@@ -285,7 +302,7 @@ def from_samples(start: State, samples: Sampled, incidents: Sequence[Incident], 
     window = replace(
         window, began=at - LOOKBACK, persisted=persisted, statuses=statuses_of(incidents)
     )
-    return _as_then(start, slide(window, samples.readings, at), incidents)
+    return _as_then(start, replace(slide(window, samples.readings, at), memo={}), incidents)
 
 
 async def _numbers(
