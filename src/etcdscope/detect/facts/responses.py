@@ -73,6 +73,14 @@ def delay_beyond_others(window: Window, member: str) -> float:
     return max(delays.get(member, 0.0) - _LAG_FACTOR * min(delays.values(), default=0.0), 0.0)
 
 
+def earlier_delay(window: Window, member: str, over: float) -> float:
+    """Return what several responses in this time took at least, if that is slow, and else 0."""
+    slowest = sorted(window.numbers(member, RAFT_STATUS_SECONDS, over=over))[-MIN_RESPONSES:]
+    excused = _way_of_a_page(window, member) + timing_error(window, member)
+    seconds = slowest[0] - excused if len(slowest) == MIN_RESPONSES else 0.0
+    return seconds if seconds >= SLOW_STEP_SECONDS else 0.0
+
+
 def responds_slowly(window: Window, member: str) -> bool:
     delay = response_delay(window, member)
     return delay is not None and delay.least >= SLOW_STEP_SECONDS

@@ -35,6 +35,7 @@ from etcdscope.detect.facts.raft_loop import (
     STALL_GRACE_SECONDS,
     blocked_raft_loop,
 )
+from etcdscope.detect.facts.responses import earlier_delay
 from etcdscope.detect.facts.waits import waits
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
@@ -171,6 +172,11 @@ def _doubt_about_new_finding(
     ):
         return DiskDoubt.FEW_SLOW
     own = waits(window, member)
+    if not own.is_slow_without_disk:  # rare scrapes have fsyncs from before its process recovered
+        over = window.now - window.columns(member, WAL_FSYNC).newest.at + p90.span
+        own = replace(
+            own, cpu_at_most=max(own.cpu_at_most or 0.0, earlier_delay(window, member, over))
+        )
     seconds = own.fsync if own.fsync >= threshold else p90.value / 2  # the bucket's lower end
     return None if own.is_disk_time(seconds) else DiskDoubt.BUSY_HOST
 
