@@ -133,8 +133,11 @@ def _stalled_at(window: Window, member: str, over: float, *, at_worst: bool) -> 
     beside, way = dict(local), min((seconds for _, seconds in local), default=0.0)
     reads = window.samples(member, LINEARIZABLE_SECONDS)
     widths = range_widths(window, member, LINEARIZABLE_SECONDS)
-    least = {at: max(seconds - beside.get(at, way), 0.0) for at, seconds in reads}
-    # The same lag may have delayed the serializable read beside it.
+    # The same lag may have delayed the serializable read beside it, and is deducted only once.
+    least = {
+        at: max(seconds - max(beside.get(at, way) - widths.get(at, 0.0), way), 0.0)
+        for at, seconds in reads
+    }
     most = least | {
         at: max(seconds + widths[at] - way, 0.0) for at, seconds in reads if at in widths
     }
