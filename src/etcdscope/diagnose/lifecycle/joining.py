@@ -98,7 +98,9 @@ def same_fault_on_several_members(case: Case) -> Decision | None:
         return None
     if case.finding.severity > case.incident.severity:
         return Decision(Action.CHANGE, "the same fault is worse here")
-    if case.incident.cause in ONE_INCIDENT_PER_CLUSTER and seconds_since_cause(case):
+    # The members of one partition come back one by one.
+    patience = 0.0 if case.incident.cause in ONE_INCIDENT_PER_CLUSTER else 2 * RECONNECT_SECONDS
+    if seconds_since_cause(case) > patience:
         return Decision(Action.CHANGE, "the same fault continues here")
     return Decision(Action.JOIN, "this fault has one incident for all members")
 
