@@ -250,6 +250,7 @@ def _root(
         track = max(
             causes,
             key=lambda c: (
+                _is_outage_behind(c, effect, now),
                 _evidence_names_cause(c.finding, effect),
                 c.last,
                 c.finding.severity,
@@ -279,6 +280,12 @@ def _is_unconfirmed_alternative(
         cause_detector.independent_fault and effect_detector.independent_fault
     ) or (cause_detector.one_incident_per_cluster and effect_detector.one_incident_per_cluster)
     return are_competing_diagnoses and not is_due(cause, catalog)
+
+
+def _is_outage_behind(cause: Track, effect: Finding, now: float) -> bool:
+    """While the quorum is lost, a critical symptom must not make another fault critical too."""
+    is_outage = cause.finding.detector == quorum_lost.id and cause.last == now
+    return is_outage and effect.severity is Severity.CRITICAL
 
 
 def _evidence_names_cause(cause: Finding, effect: Finding) -> bool:
