@@ -157,7 +157,10 @@ def silence_duration(window: Window, member: str) -> float:
     if window.interval:
         seconds = seconds_since_response(window, member)
         return window.now - window.began if seconds is None else seconds
-    return max(unresponsive_seconds(window, member) - travel_time(window, member), 0.0)
+    # After a canary read, the next poll is sent only once that is two round trips overdue.
+    was_covered = silent_since(window, member) > (window.last_response_at(member) or window.began)
+    trips = 3 if was_covered else 1
+    return max(unresponsive_seconds(window, member) - trips * travel_time(window, member), 0.0)
 
 
 def host_is_silent(window: Window, member: str) -> bool:
