@@ -20,6 +20,8 @@ UNNOTICED_LAG_SECONDS: Final = 0.1
 SLOWED_LAG_SECONDS, SLOWED_LOOKBACK_SECONDS = 1.0, 30.0
 # Every member gets a linearizable read once a second, and every 6 s from an agent that lacks CPU.
 READ_MAX_AGE_SECONDS, SLOWED_READ_MAX_AGE_SECONDS = 3.0, 8.0
+# It polls up to six times less often, so its values are evidence for this long.
+OVERLOADED_MAX_AGE_SECONDS: Final = 40.0
 
 
 def lags(window: Window, over: float) -> tuple[float, ...]:

@@ -1,5 +1,8 @@
 """What a Prometheus' scrapes show of members and their peers."""
 
+from collections.abc import Sequence
+
+from etcdscope.detect.facts.agent_lag import OVERLOADED_MAX_AGE_SECONDS, may_poll_less
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.reading import TargetHealth
@@ -22,6 +25,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import Growth, Measurements, Unknown
+from etcdscope.model.timeseries.series import Point
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
 
 # etcd restarts within seconds. One failed scrape is therefore not a fault, nor are two in a row if
@@ -109,9 +113,15 @@ def sent_while_scrapes_failed(window: Window, member: str) -> bool:
     """
     target, over = failing_target(window, member), window.now - failing_since(window, member)
     counters = (window.points(m.id, PEER_RECEIVED_BYTES, member, over=over) for m in window.members)
-    return target is not None and any(
-        len({*[p.value for p in points if p.at <= target.at][-2:]}) > 1 for points in counters
-    )
+    return target is not None and any(_grew_before(points, target) for points in counters)
+
+
+def _grew_before(points: Sequence[Point], failed: TargetHealth) -> bool:
+    """A member that had been silent may have returned while that scrape timed out."""
+    values = [p.value for p in points if p.at <= failed.at]
+    if len({*values}) < len(values):
+        values = [p.value for p in points if p.at <= failed.at - failed.took]
+    return len({*values[-2:]}) > 1
 
 
 @cached_per_window
@@ -298,7 +308,19 @@ def scraped_members(window: Window) -> list[str]:
     """Return the members with metrics. Without a member list, those that the scrapes name."""
     scrapes = (t for t in window.targets.values() if t.source is SourceName.METRICS)
     members = [m.id for m in window.members] or sorted({t.member or t.endpoint for t in scrapes})
-    return [member for member in members if window.fresh(member, GRPC_HANDLED)]
+    return [m for m in members if window.fresh(m, GRPC_HANDLED) or _is_scraped_rarely(window, m)]
+
+
+def _is_scraped_rarely(window: Window, member: str) -> bool:
+    """The failures in a late agent's last scrape count for as long as its successes do."""
+    return (
+        may_poll_less(window)
+        and responds(window, member)
+        and any(
+            window.last(member, GRPC_HANDLED, code, within=OVERLOADED_MAX_AGE_SECONDS)
+            for code in window.keys(member, GRPC_HANDLED)
+        )
+    )
 
 
 def unscraped_members(window: Window) -> tuple[str, ...]:

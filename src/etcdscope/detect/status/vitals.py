@@ -3,8 +3,14 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from etcdscope.detect.facts.agent_lag import may_poll_less
-from etcdscope.detect.facts.answers import MIN_FAILURES, failures, named_failures, requests_may_fail
+from etcdscope.detect.facts.agent_lag import OVERLOADED_MAX_AGE_SECONDS, may_poll_less
+from etcdscope.detect.facts.answers import (
+    MIN_FAILURES,
+    failures,
+    is_fault_of_etcd,
+    named_failures,
+    requests_may_fail,
+)
 from etcdscope.detect.facts.apiservers import (
     apiserver_never_responded,
     health,
@@ -46,10 +52,8 @@ from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.vitals import ALARM_RAISED, VitalName, VitalSign
 
-# A value is evidence for this long, which allows for a lost poll. An overloaded agent polls up to
-# six times less often.
+# A value is evidence for this long, which allows for a lost poll.
 MAX_AGE_SECONDS: Final = 12.0
-OVERLOADED_MAX_AGE_SECONDS: Final = 40.0
 
 _ALARMS_FIX: Final = "set --user, or --metrics-url to a listener that serves /health"
 _KEEP_FIX: Final = "keep that in metric_relabel_configs and in remote write"
@@ -75,9 +79,16 @@ def vital_signs(window: Window, full_share: float = QUOTA_NEAR_SHARE) -> tuple[V
 def with_proof_of_writes(window: Window, sign: VitalSign) -> VitalSign:
     """No metric shows an alarm, so in a Prometheus only an accepted put rules one out.
 
-    This concerns the verdict alone: the end of an incident does not wait for a client to write.
+    A late agent needs minutes to confirm the failures that one of its scrapes has shown.
+    This concerns the verdict alone: the end of an incident does not wait for such a proof.
     """
-    if not window.through_prometheus or (sign.name, sign.state) != ("writes", "good"):
+    if (sign.name, sign.state) != ("writes", "good"):
+        return sign
+    by_etcd = (one for one in failures(window) if is_fault_of_etcd(one.code))
+    if may_poll_less(window) and any(one.failed >= MIN_FAILURES for one in by_etcd):
+        why = "requests have failed, and etcdscope runs too late to tell whether they still do"
+        return VitalSign("writes", "unknown", why)
+    if not window.through_prometheus:
         return sign
     counted = [member for member in _responding(window) if window.fresh(member, PUTS)]
     if any(Measurements(window, member).increase(PUTS, over=PUTS.keep) for member in counted):

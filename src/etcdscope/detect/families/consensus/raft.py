@@ -21,6 +21,7 @@ from etcdscope.detect.facts.replication import (
     replication_lag,
 )
 from etcdscope.detect.facts.round_trips import process_delay, quorum_wait_seconds
+from etcdscope.detect.facts.scrapes import REQUEST_TIMEOUT_SECONDS
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -134,6 +135,8 @@ def proposals_failing(window: Window, limits: Limits) -> Iterator[Finding]:
         growth = observed(window, member).growth(PROPOSALS_FAILED, over=FAILURE_LOOKBACK_SECONDS)
         if not growth or not (severity := limits.severity_for(growth.increase)):
             continue
+        if _is_from_a_past_fault(window, member, growth.start):
+            continue
         failed, seconds = growth.increase, growth.seconds
         pending = window.number(member, PROPOSALS_PENDING)
         is_leader = window.string(member, RAFT_STATE) == "leader"
@@ -158,6 +161,13 @@ def proposals_failing(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=0.7,
         )
+
+
+def _is_from_a_past_fault(window: Window, member: str, counted_from: float) -> bool:
+    """A rare scrape has the failures of a fault from which the member has long since recovered."""
+    failed_until = observed(window, member).status.impaired_at + REQUEST_TIMEOUT_SECONDS
+    is_over = counted_from <= failed_until < window.now - REQUEST_TIMEOUT_SECONDS
+    return is_over and not window.through_prometheus
 
 
 # For comparison, etcd drops a proposal after 5 s plus two election timeouts.
