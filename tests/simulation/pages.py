@@ -143,6 +143,12 @@ def is_planned(fault: Fault, truth: Truth) -> bool:
     return fault in stops and duration < SHUTDOWN_GRACE_SECONDS and so_far < RESTART_LOOP_STOPS
 
 
+def is_stop_of_the_only_voter(fault: Fault, truth: Truth) -> bool:
+    """Until its grace is over, nothing tells this outage from a restart."""
+    stops = (stop for stop in truth.of(Kind.STOPPED) if stop.overlaps(fault.start, fault.start))
+    return fault.kind is Kind.NO_QUORUM and truth.has_one_voter and any(stops)
+
+
 def unaccounted(candidates: Sequence[Sequence[Problem]]) -> list[int]:
     """Assign each page to one of its candidates, and return the numbers of the pages left over."""
     assigned: dict[tuple[int, int], int] = {}  # by problem and place: the page

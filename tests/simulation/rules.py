@@ -19,6 +19,7 @@ from tests.simulation.pages import (
     Thread,
     blamed_members,
     is_planned,
+    is_stop_of_the_only_voter,
     names,
     problems_of,
     threads_of,
@@ -435,6 +436,8 @@ def _page_seconds(run: Run, fault: Fault) -> float:
     grace = START_GRACE_SECONDS if fault.kind in (Kind.NEVER_STARTED, Kind.UNOBSERVED) else 0.0
     if fault.kind is Kind.STOPPED:
         grace = SHUTDOWN_GRACE_SECONDS
+    if is_stop_of_the_only_voter(fault, run.truth):
+        grace = START_GRACE_SECONDS * (1 + ("kubernetes" in run.scenario.flags))
     if _is_scraped(run):
         return grace + PROMETHEUS_DELAY_SECONDS + 3 * _scrape_seconds(run)
     if grace or fault.kind in (*HARD, Kind.NOSPACE):
