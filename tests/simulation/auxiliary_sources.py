@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 
 from tests.simulation.cluster import SimMember
@@ -11,6 +12,7 @@ from tests.virtual_time import T0
 
 from etcdscope.model.protocols import Schedule, Source
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import KEY_DELETION, LOG_EVENT, REGISTRY
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBERNETES
 from etcdscope.model.source import SourceName
@@ -20,6 +22,9 @@ from etcdscope.sources.backups import BackupsSource
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 from etcdscope.sources.kubernetes.client_certificate import ClientCertificateSource
 from etcdscope.sources.kubernetes.source import KubernetesSource
+
+# The default of kube-apiserver's --etcd-healthcheck-timeout.
+ETCD_CHECK_SECONDS = 2.0
 
 
 class EventSource:
@@ -55,6 +60,24 @@ class PolledSource:
         return reading
 
 
+class ApiserverPolls(PolledSource):
+    """An API server fails its check of etcd only once that has timed out."""
+
+    def __init__(self, world: World, responses: KubernetesResponses) -> None:
+        super().__init__(ApiserverSource, responses.of_apiserver)
+        self._world, self._waits_for_etcd = world, responses.waits_for_etcd
+
+    async def read(self, endpoint: str, at: float) -> Reading:
+        loop = asyncio.get_running_loop()
+        sent_at = loop.time()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ETCD_CHECK_SECONDS):
+                await self._world.until(lambda: not self._waits_for_etcd(endpoint))
+        waited = loop.time() - sent_at
+        reading = await super().read(endpoint, at)
+        return replace(reading, took=waited + reading.took)
+
+
 class AuxiliarySources:
     """Returns the sources by endpoint, for one run of the agent."""
 
@@ -76,7 +99,7 @@ class AuxiliarySources:
             sources[DELETIONS_ENDPOINT] = EventSource(world, SourceName.DELETIONS, self._deletions)
         if self._kubernetes:
             sources[KUBERNETES] = PolledSource(KubernetesSource, self._kubernetes.of_api)
-            apiserver = PolledSource(ApiserverSource, self._kubernetes.of_apiserver)
+            apiserver = ApiserverPolls(world, self._kubernetes)
             sources |= dict.fromkeys(self._kubernetes.apiservers(), apiserver)
             file = PolledSource(ClientCertificateSource, self._kubernetes.of_certificate)
             sources |= dict.fromkeys(self._kubernetes.certificates(), file)

@@ -147,6 +147,10 @@ class KubernetesResponses:
         kept = tuple(o for o in seen if (o.signal, o.key) not in server.overrides)
         return Reading(SourceName.APISERVER, endpoint, at, 0.2, observations=(*kept, *own))
 
+    def waits_for_etcd(self, endpoint: str) -> bool:
+        server, sim = self._servers[endpoint], self._kubernetes
+        return server.running and not sim.is_lost(server.node) and not sim.reads_through(server)
+
     def certificates(self) -> list[str]:
         """Return the endpoints of the client certificates that the agent can read."""
         servers = self._kubernetes.servers.values()
