@@ -102,7 +102,8 @@ In a rationed cluster:
 
 The first rule that applies decides. The result is recorded, so [a replay](replay.md) does the same.
 `availability` runs the detectors of liveness, of quorum and of open findings, and `affected` also
-those with a new input. `verdict` and `readings` run none.
+those that [are due](contributing/internals.md#work-follows-change).
+`verdict` and `readings` run none.
 
 {depths}
 """

@@ -29,9 +29,7 @@ FAST = ROUTINE.after_failure(101.0)
 RATIONED = replace(COVERED.after_failure(101.0), lacks_slot=True)
 FROZEN = RATIONED.after_event("m1", MemberEvent.TIMED_OUT, 101.0)
 KILLED = RATIONED.after_event("m1", MemberEvent.REFUSED, 101.0)
-FOUND = Activity(
-    triggered=True, findings_changed_at=102.0, faults_changed_at=102.0, all_detectors_ran_at=102.0
-)
+FOUND = Activity(triggered=True, findings_changed_at=102.0, faults_changed_at=102.0)
 NEW_SYMPTOM = replace(FOUND, findings_changed_at=129.0)
 NAMED = FROZEN.after_evaluation(FOUND, ["m1"], 102.0)
 RETURNED = NAMED.after_event("m1", MemberEvent.RESPONDED, 120.0)
@@ -140,8 +138,8 @@ def test_the_next_evaluation(schedule, now, at, rule):
     ("schedule", "now", "depth", "rule"),
     [
         (FROZEN, 102.0, "availability", "rationed_in_triage"),
-        (NAMED, 103.0, "affected", "rationed_within_round"),
-        (NAMED, 113.0, "all", "otherwise"),
+        (NAMED, 103.0, "affected", "rationed"),
+        (replace(NAMED, profile=CHECK), 103.0, "all", "otherwise"),
         (ClusterSchedule(activity=Activity(verdict_at=100.0)), 100.5, "readings", "recent_verdict"),
         (ClusterSchedule(CHECK, activity=Activity(verdict_at=100.0)), 100.5, "all", "otherwise"),
     ],

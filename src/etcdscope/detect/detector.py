@@ -1,7 +1,8 @@
 """A detector: a pure function over a window, and what it declares about its findings."""
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import Literal, TypedDict, TypeVar, Unpack
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cached_property
+from typing import Final, Literal, TypedDict, TypeVar, Unpack
 
 from msgspec import Struct, field
 
@@ -12,7 +13,12 @@ from etcdscope.model.finding import BlindSpot, Finding, Limits, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
-from etcdscope.model.source import SourceName
+from etcdscope.model.source import (
+    DEFAULT_SCRAPE_SECONDS,
+    FREQUENT_SOURCES,
+    MEASURING_SOURCES,
+    SourceName,
+)
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.vitals import VitalName
 
@@ -20,6 +26,16 @@ T = TypeVar("T")
 DetectorFunction = Callable[[Window, Limits], Iterator[Finding | BlindSpot]]
 # Yields the time by which the detector will know, for each sign of its fault that is too new.
 Undecided = Callable[[Inquiry], Iterator[float]]
+# Yields the times at which the detector's result changes without any new reading.
+Deadlines = Callable[[Window, Limits], Iterable[float]]
+# The period of a detector that looks back so briefly that its result changes between readings.
+EVERY_EVALUATION: Final = 0.0
+# The periods of a rate that must last for seconds, and of a setting or a trend over minutes.
+RATE_PERIOD_SECONDS: Final = DEFAULT_SCRAPE_SECONDS
+SLOW_PERIOD_SECONDS: Final = 30.0
+_AVAILABILITY_TRAITS: Final = (
+    Trait.ABSENT | Trait.UNREACHABLE | Trait.ISOLATED | Trait.OUTAGE | Trait.STOPS_WRITES
+)
 # What a fault of etcd means for Kubernetes; ``diagnose/impact.py`` has a sentence for each.
 KubernetesImpact = Literal[
     "",
@@ -48,7 +64,7 @@ class Advice(Struct, frozen=True):
     runbook: tuple[Step, ...]
 
 
-class Detector(Struct, frozen=True):
+class Detector(Struct, frozen=True, dict=True):
     """One kind of fault, and how to detect it.
 
     ``needs``: the signals without which a member cannot be evaluated.
@@ -74,6 +90,9 @@ class Detector(Struct, frozen=True):
     ``advice_by_variant``: the same by a finding's variant, for those that do less harm.
     ``runbook_variants``: for the findings for which the usual steps cannot work.
     ``undecided``: until when a `check` must go on observing before this fault is ruled out.
+    ``period``: the seconds between two runs while another fault is being followed. Without one, the
+        detector runs on each new input, and at least every five seconds.
+    ``deadlines``: the times at which it must run anyway, such as the end of a certificate.
     """
 
     id: str
@@ -102,6 +121,28 @@ class Detector(Struct, frozen=True):
     vital_sign: VitalName | None = None
     runbook_variants: Mapping[str, tuple[Step, ...]] = field(default_factory=dict)
     undecided: Undecided | None = None
+    period: float | None = None
+    deadlines: Deadlines | None = None
+
+    @cached_property
+    def reports_availability(self) -> bool:
+        """Return whether it reports liveness or quorum. Such a detector is never skipped."""
+        return bool(self.traits & _AVAILABILITY_TRAITS)
+
+    @cached_property
+    def inputs(self) -> frozenset[SourceName]:
+        """Return the sources whose new readings make it run before its period is over."""
+        declared = {*self.depends_on, *(one for signal in self.needs for one in signal.sources)}
+        sources = frozenset(declared or set(SourceName) - FREQUENT_SOURCES)
+        return sources if self.period is None else sources - MEASURING_SOURCES
+
+    def due_at(self, window: Window, limits: Limits | None = None) -> float:
+        """Return by when it must run again, if it has run now and gets no new input."""
+        after_period = window.now + (DEFAULT_SCRAPE_SECONDS if self.period is None else self.period)
+        if self.deadlines is None:
+            return after_period
+        deadlines = self.deadlines(self.evaluable(window), limits or self.limits)
+        return min([after_period, *(at for at in deadlines if at > window.now)])
 
     def about(self, subject: Subject, variant: str = "") -> "Detector":
         """Return the detector with the impact and the runbook that apply to such a finding."""
@@ -190,6 +231,8 @@ class DetectorOptions(TypedDict, total=False):
     advice_by_variant: Mapping[str, Advice]
     runbook_variants: Mapping[str, tuple[Step, ...]]
     undecided: Undecided
+    period: float
+    deadlines: Deadlines
 
 
 def detector(

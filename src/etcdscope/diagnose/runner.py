@@ -1,7 +1,7 @@
 """Runs the detectors over one window; a bug in one of them is itself a finding."""
 
 import traceback
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
@@ -25,28 +25,45 @@ def run_detectors(
 
     ``open_findings`` are the latest findings of open incidents, to which hysteresis applies.
     """
-    findings: list[Finding] = []
-    blind_spots: list[BlindSpot] = []
     if window.memo is None:
         window = replace(window, memo={})
-    for detector in detectors:
-        try:
-            results = _run_with_hysteresis(
-                detector, window, (limits or {}).get(detector.id), open_findings
-            )
-            for result in (
-                _name_other_members([*results], window)
-                if detector.one_incident_per_cluster
-                else results
-            ):
-                if isinstance(result, Finding):
-                    findings.append(result)
-                else:
-                    hides = (d.id for d in detectors if _is_hidden(d, result, window))
-                    blind_spots.append(replace(result, hides=result.hides or tuple(hides)))
-        except Exception:  # noqa: BLE001 - a bug in one detector must not blind the others
-            findings.append(_crash_finding(detector))
-    return DetectionResult(tuple(findings), tuple(blind_spots))
+    inputs = detectors, window, limits or {}, open_findings
+    return joined(run_detector(*inputs, detector)[0] for detector in detectors)
+
+
+def run_detector(
+    catalog: Sequence[Detector],
+    window: Window,
+    limits: Mapping[str, Limits],
+    open_findings: Sequence[Finding],
+    detector: Detector,
+) -> tuple[DetectionResult, float]:
+    """Return the results of one detector of the catalog, and by when it must run again."""
+    findings: list[Finding] = []
+    blind_spots: list[BlindSpot] = []
+    own_limits, due_at = limits.get(detector.id), window.now
+    try:
+        results = _run_with_hysteresis(detector, window, own_limits, open_findings)
+        if detector.one_incident_per_cluster:
+            results = _name_other_members([*results], window)
+        for result in results:
+            if isinstance(result, Finding):
+                findings.append(result)
+            else:
+                hides = (d.id for d in catalog if d.needs and _is_hidden(d, result, window))
+                blind_spots.append(replace(result, hides=result.hides or tuple(hides)))
+        due_at = detector.due_at(window, own_limits)
+    except Exception:  # noqa: BLE001 - a bug in one detector must not blind the others
+        findings.append(_crash_finding(detector))
+    return DetectionResult(tuple(findings), tuple(blind_spots)), due_at
+
+
+def joined(results: Iterable[DetectionResult]) -> DetectionResult:
+    parts = [*results]
+    return DetectionResult(
+        tuple(finding for one in parts for finding in one.findings),
+        tuple(spot for one in parts for spot in one.blind_spots),
+    )
 
 
 def _is_hidden(detector: Detector, spot: BlindSpot, window: Window) -> bool:

@@ -21,12 +21,14 @@ from etcdscope.detect.status.members import statuses
 from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
 from etcdscope.diagnose.causes import LOSSY, OUTAGE
 from etcdscope.diagnose.closures import close_incidents, updated_closures, without_closed
-from etcdscope.diagnose.description import Context, render_plain_steps
+from etcdscope.diagnose.description import Context, RunbookRenderer, render_plain_steps
+from etcdscope.diagnose.due import DetectorRuns, run_due_detectors
 from etcdscope.diagnose.endings import with_endings
 from etcdscope.diagnose.fillers import updated_fillers
 from etcdscope.diagnose.holding.rules import present_faults
 from etcdscope.diagnose.holding.wrong_data import members_with_wrong_data
 from etcdscope.diagnose.impact import record_needed_since
+from etcdscope.diagnose.kept_runbooks import KeptRunbooks
 from etcdscope.diagnose.lifecycle.episodes import fault_age
 from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.grace import updated_grace
@@ -34,16 +36,14 @@ from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.load import with_load
 from etcdscope.diagnose.member_state import statuses_of
+from etcdscope.diagnose.news import News, news_since
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.risks import redundancy, risks
-from etcdscope.diagnose.runner import run_detectors
+from etcdscope.diagnose.runner import joined, run_detector
 from etcdscope.diagnose.service_level import undecided_voters
-from etcdscope.diagnose.triage import (
-    run_affected_detectors,
-    with_rationing_noted,
-)
+from etcdscope.diagnose.triage import rationing_blind_spot
 from etcdscope.diagnose.unserved import without_repetition
 from etcdscope.diagnose.verdict import cluster_id, is_unobserved, unpolled_members, verdict
 from etcdscope.model.acceptance import AcceptedCauses
@@ -97,6 +97,7 @@ class State(Struct, frozen=True):
     ``fit_to``: adapts runbooks to the platform on which etcd runs.
     ``polled_at``: when Prometheus was last polled. The window lags behind this time if scrapes are
         infrequent or arrive late.
+    ``news``, ``runs`` and ``runbooks``: these let an evaluation skip unchanged work.
     """
 
     detectors: tuple[Detector, ...]
@@ -114,6 +115,9 @@ class State(Struct, frozen=True):
     find_test: FindTest = no_test  # looks up how to distinguish two causes
     polled_at: float = 0.0
     accepted: AcceptedCauses = field(default_factory=AcceptedCauses)
+    news: News = field(default_factory=News)
+    runs: DetectorRuns = field(default_factory=DetectorRuns)
+    runbooks: KeptRunbooks = field(default_factory=KeptRunbooks)
 
     @property
     def evaluated_at(self) -> float:
@@ -222,25 +226,30 @@ def _open_findings(state: State, now: float) -> list[Finding]:
 
 
 def _detect(
-    state: State, window: Window, detectors: Sequence[Detector], scope: EvaluationScope
-) -> DetectionResult:
-    inputs = detectors, window, state.limits, _open_findings(state, window.now)
-    if scope.depth is Depth.ALL:
-        results = run_detectors(*inputs)
-        if not window.through_prometheus:
-            results = replace(results, blind_spots=results.blind_spots + unknown_metrics(window))
-    else:
-        in_triage = scope.depth is Depth.AVAILABILITY
-        results = run_affected_detectors(*inputs, state.judged, state.tracking, in_triage=in_triage)
-    return with_rationing_noted(results, detectors, sparse=scope.sparse)
+    state: State, window: Window, detectors: Sequence[Detector], news: News, scope: EvaluationScope
+) -> tuple[DetectorRuns, DetectionResult]:
+    runs = run_due_detectors(
+        detectors,
+        state.runs,
+        news,
+        scope.depth,
+        partial(run_detector, detectors, window, state.limits, _open_findings(state, window.now)),
+        tracking=state.tracking,
+        reported_blind_spots={key for key, (_, _, reported) in state.blind.items() if reported},
+    )
+    unseen = () if window.through_prometheus else unknown_metrics(window)
+    unseen += (rationing_blind_spot(detectors),) if scope.sparse else ()
+    return runs, joined((*runs.results.values(), DetectionResult((), unseen)))
 
 
 def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[State, list[Event]]:
     """Run the detectors, and advance incidents, blind spots and the verdict."""
     now = window.now
     detectors = scrape_detectors(window.interval) if window.through_prometheus else state.detectors
-    results = _detect(state, window, detectors, scope)
-    context = _context(window, state, results.findings)
+    news = news_since(state.news, window, state.limits)
+    runs, results = _detect(state, window, detectors, news, scope)
+    runbooks, render = _renderer(window, state, results.findings, news, scope.depth)
+    context = _context(window, state, render)
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
     before = state.tracking if visible else _hold_restored_incidents(state.tracking, now)
@@ -260,6 +269,9 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
         window=replace(window, memo=None),
         tracking=tracking,
         judged=results,
+        news=news,
+        runs=runs,
+        runbooks=runbooks,
         context=context,
         blind=spots,
     )
@@ -386,9 +398,18 @@ def _blind_spots(
     return after, [Event(kind, now, cluster, blind_spot=s, names=names) for kind, s in changed]
 
 
-def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
-    faults = {*(finding.key for finding in findings), *(o.cause for o in state.tracking.open)}
+def _renderer(
+    window: Window, state: State, findings: Sequence[Finding], news: News, depth: Depth
+) -> tuple[KeptRunbooks, RunbookRenderer]:
+    faults = frozenset((*(one.key for one in findings), *(o.cause for o in state.tracking.open)))
     fit_to = state.fit_to  # a closure over the state would keep every earlier one alive
+    kept = state.runbooks
+    if depth is Depth.ALL or not kept.still_valid(news, faults):
+        kept = KeptRunbooks(window.now, faults)
+    return kept.continued(lambda steps, values: fit_to(window, steps, values, faults))
+
+
+def _context(window: Window, state: State, render: RunbookRenderer) -> Context:
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
@@ -400,7 +421,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         has_critical=any(o.incident.severity is Severity.CRITICAL for o in state.tracking.open),
         risks=partial(risks, window),
         redundancy=partial(redundancy, window),
-        render=lambda steps, values: fit_to(window, steps, values, faults),
+        render=render,
         find_test=state.find_test,
         fault_age=partial(fault_age, window),
     )

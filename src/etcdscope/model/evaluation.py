@@ -17,7 +17,7 @@ class Depth(StrEnum):
     READINGS = "readings"  # only adds the readings to the window
     VERDICT = "verdict"  # also renews the numbers of the verdict
     AVAILABILITY = "availability"  # runs the detectors of liveness, of quorum and of open findings
-    AFFECTED = "affected"  # also those with a new input
+    AFFECTED = "affected"  # also those that are due: by a new input, a period or a deadline
     ALL = "all"
 
     @property

@@ -70,6 +70,18 @@ _LIVENESS_SOURCES = frozenset(
 )
 # While a heartbeat shows that a member has not changed, their latest readings stay fresh.
 CONFIRMED_BY_HEARTBEAT = frozenset({*FAST_POLL_SOURCES, SourceName.PROBE, SourceName.MEMBERS})
+# During a fault these have a new reading at almost every evaluation.
+FREQUENT_SOURCES = frozenset(
+    {
+        *CONFIRMED_BY_HEARTBEAT,
+        SourceName.HEARTBEAT,
+        SourceName.LIVENESS,
+        SourceName.PORTS,
+        SourceName.SELF,
+    }
+)
+# Each of their readings has new numbers, so it says nothing new about a setting or a trend.
+MEASURING_SOURCES = FREQUENT_SOURCES | {SourceName.METRICS, SourceName.HOST}
 RAFT_POLL_SECONDS = 0.5
 HEARTBEAT_SECONDS = 1.0
 DEFAULT_SCRAPE_SECONDS = 5.0

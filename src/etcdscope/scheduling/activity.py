@@ -42,7 +42,6 @@ class Activity(Struct, frozen=True, kw_only=True):
 
     verdict_at: float = -inf
     detectors_ran_at: float = -inf
-    all_detectors_ran_at: float = -inf
     changed_at: float = -inf
     findings_changed_at: float = -inf
     faults_changed_at: float = -inf
@@ -73,12 +72,9 @@ class Activity(Struct, frozen=True, kw_only=True):
         others_changed = (
             triggers.keys() != self.triggers.keys() or state.blind.keys() != before.blind.keys()
         )
-        # A triage ignores new inputs, so all detectors are due as soon as it ends.
-        all_ran_at = {Depth.ALL: now, Depth.AVAILABILITY: -inf}
         return Activity(
             verdict_at=now,
             detectors_ran_at=now,
-            all_detectors_ran_at=all_ran_at.get(depth, self.all_detectors_ran_at),
             changed_at=now if findings_changed or others_changed else self.changed_at,
             findings_changed_at=now if findings_changed else self.findings_changed_at,
             faults_changed_at=now if faults_changed else self.faults_changed_at,

@@ -7,7 +7,6 @@ from typing import Final
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.leader import leader
 from etcdscope.diagnose.step import State
-from etcdscope.diagnose.triage import AVAILABILITY_TRAITS
 from etcdscope.model.knowledge.thresholds import MAX_UNAPPLIED_ENTRIES
 from etcdscope.model.signal import (
     APPLIED_INDEX,
@@ -57,7 +56,7 @@ def _rests_on_heartbeat(schedule: ClusterSchedule, state: State, now: float) -> 
 def _needs_frequent_polls(detector: Detector) -> bool:
     """Return whether a finding of this detector would end for lack of samples."""
     sampled = any(s.read_by in _FREQUENT_SOURCES or s is STATUS_SECONDS for s in detector.needs)
-    about_liveness = detector.planned or bool(detector.traits & AVAILABILITY_TRAITS)
+    about_liveness = detector.planned or detector.reports_availability
     return not detector.momentary and (sampled or about_liveness)
 
 

@@ -11,6 +11,8 @@ from msgspec import Struct
 from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.diagnose.step import State, unknown_since
 from etcdscope.model.evaluation import Depth
+from etcdscope.model.finding import SELF
+from etcdscope.model.incident import warnings_and_critical
 from etcdscope.model.reading import Reading
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.profile import FLEET, SINGLE
@@ -60,10 +62,9 @@ def rationed_in_triage(arrival: Arrival) -> bool:
     return arrival.is_rationed and arrival.schedule.awaits_incident(arrival.window.now)
 
 
-def rationed_within_round(arrival: Arrival) -> bool:
-    """All detectors of a rationed cluster have run within the last round."""
-    elapsed = arrival.window.now - arrival.schedule.activity.all_detectors_ran_at
-    return arrival.is_rationed and elapsed < arrival.schedule.profile.detector_interval
+def rationed(arrival: Arrival) -> bool:
+    """The cluster is rationed, and this is no `check`."""
+    return arrival.is_rationed and not arrival.schedule.profile.is_check
 
 
 def state_change(arrival: Arrival) -> bool:
@@ -98,6 +99,20 @@ def nothing_new(arrival: Arrival) -> bool:
     )
 
 
+def explained_fault(arrival: Arrival) -> bool:
+    """A fault is polled fast, its incident is open, and every finding has its cause."""
+    activity = arrival.schedule.activity
+    return (
+        activity.triggered
+        and not activity.unexplained
+        and not arrival.schedule.profile.is_check
+        and not arrival.window.through_prometheus
+        and any(
+            one.subject.kind != SELF.kind for one in warnings_and_critical(arrival.state.incidents)
+        )
+    )
+
+
 def otherwise(_arrival: Arrival) -> bool:
     """No other rule applies."""
     return True
@@ -105,9 +120,10 @@ def otherwise(_arrival: Arrival) -> bool:
 
 DEPTH_RULES: Final = (
     (rationed_in_triage, Depth.AVAILABILITY),
-    (rationed_within_round, Depth.AFFECTED),
+    (rationed, Depth.AFFECTED),
     (state_change, Depth.ALL),
     (recent_verdict, Depth.READINGS),
     (nothing_new, Depth.VERDICT),
+    (explained_fault, Depth.AFFECTED),
     (otherwise, Depth.ALL),
 )

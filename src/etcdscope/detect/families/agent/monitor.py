@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from statistics import median
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts import agent_lag
 from etcdscope.detect.facts.apiservers import kubernetes_only_reasons
 from etcdscope.detect.facts.liveness import responds
@@ -384,7 +384,11 @@ _REMEDIES = {
 }
 
 
-@detector("host-unseen", impact="etcdscope cannot check memory, disk space and processes there.")
+@detector(
+    "host-unseen",
+    period=SLOW_PERIOD_SECONDS,
+    impact="etcdscope cannot check memory, disk space and processes there.",
+)
 def host_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """etcdscope does not see a member's host, or only part of it (a blind spot).
 

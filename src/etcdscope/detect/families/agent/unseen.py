@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import RATE_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.apiservers import (
     apiserver_never_responded,
     apiserver_subject,
@@ -191,6 +191,7 @@ def cluster_unobserved(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "vital-sign-unknown",
+    period=RATE_PERIOD_SECONDS,
     # Longer than a restart of whatever serves the missing data.
     opens_after=300.0,
     closes_after=30.0,

@@ -10,7 +10,7 @@ from itertools import pairwise
 from msgspec import Struct
 
 from etcdscope.detect.causality import on_any_subject
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.flags import election_timeout, flags
 from etcdscope.detect.facts.leader import leader, leader_changes
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -32,6 +32,7 @@ REPORT_DURATION_SECONDS = 20.0
 
 @detector(
     "timeouts-differ",
+    period=SLOW_PERIOD_SECONDS,
     needs=(FLAGS,),
     opens_after=2.0,
     explains=(on_any_subject("leader-changed", "leader-flapping"),),
@@ -99,6 +100,7 @@ def _rolling_change_possible(window: Window) -> bool:
 
 @detector(
     "failover-slow",
+    period=SLOW_PERIOD_SECONDS,
     needs=(FLAGS,),
     # Five seconds are ten round trips of 500 ms, and no intercontinental round trip takes that
     # long.
@@ -170,6 +172,7 @@ class Campaign(Struct, frozen=True):
 
 @detector(
     "pre-vote-off",
+    period=SLOW_PERIOD_SECONDS,
     needs=(RAFT_STATE, RAFT_TERM),
     closes_after=5.0,
     explains=(on_any_subject("leader-changed"),),

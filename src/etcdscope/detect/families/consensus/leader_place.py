@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.causality import on_same_subject
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence
@@ -26,6 +26,7 @@ MIN_FSYNC_COUNT = 100.0
 
 @detector(
     "leader-misplaced",
+    period=SLOW_PERIOD_SECONDS,
     # Moving the leader helps if the best disk is four times as fast and the difference exceeds
     # normal jitter. Above 100 ms, wal-fsync-slow reports the disk instead.
     limits={

@@ -9,7 +9,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.answers import failure_keys
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
@@ -456,6 +456,7 @@ def learner_refuses_clients(window: Window, limits: Limits) -> Iterator[Finding]
 
 @detector(
     "learners-at-maximum",
+    period=SLOW_PERIOD_SECONDS,
     closes_after=1.0,
     kubernetes="no membership changes",
     impact='etcd refuses the next learner ("too many learner members in cluster"), so a new'

@@ -11,7 +11,7 @@ from etcdscope.detect.causality import (
     WRITES,
     on_any_subject,
 )
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.liveness import PortState, port_state
@@ -565,6 +565,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "voters-too-many",
+    period=SLOW_PERIOD_SECONDS,
     # etcd's FAQ recommends at most seven voters, because each additional one slows down writes.
     limits={"info": float(thresholds.MAX_VOTERS)},
     opens_after=2.0,

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.durability import fsync_off_evidence
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.remedy import restart
@@ -12,6 +12,7 @@ from etcdscope.model.timeseries.window import Window
 
 @detector(
     "fsync-off",
+    period=SLOW_PERIOD_SECONDS,
     depends_on=(SourceName.RAFTVARS, SourceName.METRICS),
     one_incident_per_cluster=True,
     impact="A power cut or a crash of its host can lose writes that the member has confirmed, and"

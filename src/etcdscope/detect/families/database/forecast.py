@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from datetime import UTC
 
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector, without_none
 from etcdscope.detect.facts.baseline import baseline
 from etcdscope.detect.facts.database import forecast_by_days, forecast_by_hours, merge_findings
 from etcdscope.detect.facts.keyspace import keyspace_digest, top_resource_evidence
@@ -59,6 +59,7 @@ _RUNBOOK = (
 
 @detector(
     "quota-forecast",
+    period=SLOW_PERIOD_SECONDS,
     needs=(DB_BYTES, QUOTA_BYTES),
     # An operator may need up to four hours to respond. Less than one hour left is an emergency.
     # A leak over days needs a fix by the owners of an application, which can take a week.

@@ -6,7 +6,7 @@ from math import inf
 from statistics import median
 
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_any_subject
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector, without_none
 from etcdscope.detect.facts.nodes import apiservers, pods
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
@@ -44,6 +44,7 @@ MIN_REVISIONS_PER_KEY = 10.0
 
 @detector(
     "compaction-stalled",
+    period=SLOW_PERIOD_SECONDS,
     needs=(COMPACT_REVISION, CURRENT_REVISION),
     limits={
         "late_by": OVERDUE_INTERVALS,  # compaction intervals since the last compaction

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.causality import SLOW_REQUESTS, WRITES, on_any_subject, on_same_subject
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import EVERY_EVALUATION, detector, without_none
 from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
     MIN_FSYNC_SAMPLES,
@@ -55,6 +55,7 @@ def _compacted_recently(window: Window, member: str, over: float) -> bool:
 
 @detector(
     "backend-commit-slow",
+    period=EVERY_EVALUATION,
     traits=Trait.AFTER_OUTAGE | Trait.EPISODIC,
     needs=(BACKEND_COMMIT, WAL_FSYNC),
     # etcd's documentation recommends a p99 under 25 ms, and the etcd-mixin alerts at ten times

@@ -11,7 +11,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import EVERY_EVALUATION, detector, without_none
 from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
     MIN_FSYNC_SAMPLES,
@@ -65,6 +65,7 @@ _CPU_ALTERNATIVE = Alternative("cpu-starved", 0.2, "a wait for a CPU lengthens f
 
 @detector(
     "wal-fsync-slow",
+    period=EVERY_EVALUATION,
     traits=Trait.STORAGE | Trait.DURING_RECOVERY | Trait.EPISODIC,
     needs=(WAL_FSYNC,),
     # The thresholds apply to the p90, so that a single latency spike on a busy machine is ignored.
@@ -276,6 +277,7 @@ SIMULTANEOUS_ONSET_SECONDS = 10.0
 
 @detector(
     "storage-stalled-together",
+    period=EVERY_EVALUATION,
     traits=Trait.STORAGE | Trait.EPISODIC,
     needs=(WAL_FSYNC,),
     # These are the thresholds of wal-fsync-slow, applied to the median. When all disks are slow,

@@ -10,7 +10,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts import logs
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -220,6 +220,7 @@ def _seconds_until_full(
 
 @detector(
     "quota-exceeds-disk",
+    period=SLOW_PERIOD_SECONDS,
     needs=(FS_BYTES, QUOTA_BYTES),
     # The finding cannot flap: quota and disk size are fixed, and the usage changes slowly.
     limits={"warning": 0.5},
@@ -270,6 +271,7 @@ def quota_exceeds_disk(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "snapshot-files-orphaned",
+    period=SLOW_PERIOD_SECONDS,
     needs=(LEFTOVER_BYTES,),
     limits={"bytes": 64.0 * BYTES_PER_MIB},
     opens_after=2.0,

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.baseline import baseline
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
@@ -16,6 +16,7 @@ _DAYS_AGO = {1: "yesterday", WEEK_DAYS: "last week"}
 
 @detector(
     "disk-slower",
+    period=SLOW_PERIOD_SECONDS,
     # etcd's FAQ recommends a p99 below 10 ms. Each bucket of the histogram is twice as wide as the
     # one before, so a factor of two can be a small change.
     limits={"seconds": 0.01, "times_usual": 3.0},

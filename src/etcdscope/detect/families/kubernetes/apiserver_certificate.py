@@ -75,6 +75,7 @@ def apiserver_certificate_expiring(window: Window, limits: Limits) -> Iterator[F
 
 @detector(
     "apiserver-certificate-invalid",
+    deadlines=lambda window, _: (one.not_after for _, _, one in _certificates(window)),
     closes_after=20.0,
     one_incident_per_cluster=True,
     explains=(

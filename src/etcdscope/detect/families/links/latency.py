@@ -6,7 +6,7 @@ from etcdscope.detect.causality import (
     GENERAL_SYMPTOMS,
     on_member_or_its_links,
 )
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.flags import ROUND_TRIPS_PER_ELECTION, election_timeout
 from etcdscope.detect.facts.leader import leader
@@ -156,6 +156,7 @@ def _latency_increased(window: Window, member: str, rtt: float) -> bool:
 
 @detector(
     "rtt-metric-misleading",
+    period=SLOW_PERIOD_SECONDS,
     needs=(RAFT_LEAD, PEER_RTT),
     # The etcd-mixin alerts when the metric exceeds 150 ms for ten minutes. After any member fault,
     # the metric takes minutes to return to normal.

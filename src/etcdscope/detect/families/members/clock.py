@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import RATE_PERIOD_SECONDS, detector
 from etcdscope.model.finding import (
     CLUSTER,
     SELF,
@@ -28,6 +28,7 @@ MAX_SAMPLE_AGE_SECONDS = 42.0
 
 @detector(
     "clock-skewed",
+    period=RATE_PERIOD_SECONDS,
     needs=(CLOCK_OFFSET,),
     # etcd's own prober warns at a skew of one second (rafthttp/probing_status.go). A working time
     # service keeps the skew well below two seconds.

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.causality import on_same_subject
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.restart import restart_outlook
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
@@ -15,6 +15,7 @@ from etcdscope.model.timeseries.window import Window
 
 @detector(
     "restart-would-fail",
+    period=SLOW_PERIOD_SECONDS,
     depends_on=(SourceName.NEXT_START,),
     closes_after=2.0,
     one_incident_per_cluster=True,

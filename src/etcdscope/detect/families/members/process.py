@@ -10,7 +10,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import Advice, detector, without_none
+from etcdscope.detect.detector import EVERY_EVALUATION, Advice, detector, without_none
 from etcdscope.detect.facts.cpu import LOGIN, kernel_wait, own_work
 from etcdscope.detect.facts.host import (
     MOSTLY_THROTTLED_RATIO,
@@ -104,6 +104,7 @@ def _awaits_host(inquiry: Inquiry) -> Iterator[float]:
 
 @detector(
     "cpu-starved",
+    period=EVERY_EVALUATION,
     undecided=_awaits_host,
     traits=Trait.AFTER_OUTAGE | Trait.EPISODIC,
     limits={"late_share": LARGE_SHARE},  # of the member's delay, which the CPU must explain
@@ -227,6 +228,7 @@ def _awaits_timings(inquiry: Inquiry) -> Iterator[float]:
 
 @detector(
     "member-slow",
+    period=EVERY_EVALUATION,
     undecided=_awaits_timings,
     traits=Trait.AFTER_OUTAGE | Trait.EPISODIC,
     limits={"seconds": SLOW_STEP_SECONDS},

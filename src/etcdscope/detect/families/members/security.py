@@ -12,7 +12,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import Advice, detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, Advice, detector
 from etcdscope.detect.facts.peer_certificates import (
     dials_with_peer_certificate,
     missing_hosts,
@@ -83,8 +83,17 @@ def _reissue_steps(port: str) -> tuple[Step, ...]:
     )
 
 
+def _notice_times(window: Window, limits: Limits) -> Iterator[float]:
+    """Yield when each certificate becomes a warning. From then on the detector always runs."""
+    for member, port, expires_at in _expiry_times(window):
+        life = _life_seconds(window, member, port)
+        yield expires_at - notice_seconds(life, limits["warning_days"], limits["warning_share"])
+
+
 @detector(
     "certificate-expiring",
+    period=SLOW_PERIOD_SECONDS,
+    deadlines=_notice_times,
     # A month leaves time for a change window, three days do not.
     limits={
         "warning_days": 30.0,
@@ -149,6 +158,7 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "certificate-expired",
+    deadlines=lambda window, _: (at for _, _, at in _expiry_times(window)),
     closes_after=1.0,
     one_incident_per_cluster=True,
     explains=(
@@ -454,6 +464,7 @@ def _check_issuer(window: Window, member: Member, port: str) -> Iterator[_Proble
 
 @detector(
     "tls-off",
+    period=SLOW_PERIOD_SECONDS,
     needs=(MEMBER_LIST,),
     opens_after=INSECURE_REPORT_DELAY_SECONDS,
     closes_after=5.0,
@@ -498,6 +509,7 @@ def _is_unencrypted(url: str) -> bool:
 
 @detector(
     "auth-off",
+    period=SLOW_PERIOD_SECONDS,
     needs=(AUTH_ON,),
     opens_after=INSECURE_REPORT_DELAY_SECONDS,
     closes_after=5.0,

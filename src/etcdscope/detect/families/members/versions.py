@@ -5,7 +5,7 @@ from functools import partial
 
 from msgspec import Struct
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.maintenance_calls import ever_requested
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
@@ -179,6 +179,7 @@ DEFECTS = (
 
 @detector(
     "version-known-bad",
+    period=SLOW_PERIOD_SECONDS,
     opens_after=1.0,
     closes_after=5.0,
     impact="None until the defect occurs.",

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from etcdscope.detect.causality import on_any_subject
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import RATE_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.answers import (
     Failures,
     etcd_may_fail_requests,
@@ -291,6 +291,7 @@ def denied_reads_unclear(window: Window, limits: Limits) -> Iterator[BlindSpot]:
 
 @detector(
     "request-too-large",
+    period=RATE_PERIOD_SECONDS,
     needs=(GRPC_HANDLED, CLIENT_RECEIVED_BYTES),
     limits={
         "times": 3.0,  # minimum number of refusals

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import Step
@@ -17,6 +17,7 @@ from etcdscope.model.timeseries.window import Window
 
 @detector(
     "leases-piling",
+    period=SLOW_PERIOD_SECONDS,
     needs=(LEASES_GRANTED, LEASES_REVOKED, KEYS),
     # More leases than keys means that leases without a key are accumulating. With 50,000 or more,
     # an election takes seconds longer, because the new leader extends and sorts all of them.

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector, without_none
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import RESIDENT_BYTES, WATCH_STREAMS, WATCHERS, WATCHERS_LONG
@@ -21,6 +21,7 @@ STOPPED_AFTER_SECONDS = 300.0
 
 @detector(
     "watchers-leaking",
+    period=SLOW_PERIOD_SECONDS,
     needs=(WATCHERS,),
     # An API server opens a few hundred watches when it starts. 10,000 take about 8 MB.
     limits={

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.causality import SLOW_REQUESTS, on_any_subject
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import RATE_PERIOD_SECONDS, detector, without_none
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
@@ -40,6 +40,7 @@ def _cluster_call_rate(window: Window, method: str) -> float | None:
 
 @detector(
     "transaction-huge",
+    period=RATE_PERIOD_SECONDS,
     needs=(PUTS,),
     # The operations threshold is half of etcd's default limit, which a transaction can exceed only
     # if --max-txn-ops was raised. Other clients notice when a transaction blocks the apply loop for
@@ -105,6 +106,7 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "write-hotspot",
+    period=RATE_PERIOD_SECONDS,
     needs=(PUTS, KEYS),
     # Node leases, the busiest keys of a healthy Kubernetes cluster, are renewed every 10 s. If on
     # average every key is rewritten twice as often, a few are written all the time.
@@ -156,6 +158,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "txn-conflicts",
+    period=RATE_PERIOD_SECONDS,
     needs=(APPLIED_INDEX, REVISION),
     limits={"rate": 20.0, "share": 0.5},
     hysteresis={"rate": 0.75, "share": 0.75},
