@@ -14,6 +14,7 @@ from etcdscope.model.text import formatting
         (0.0, "0 ms"), (0.0004, "0.4 ms"), (0.0021, "2 ms"), (0.412, "412 ms"), (0.9999, "1.0 s"),
         (1.44, "1.4 s"), (9.96, "10 s"), (38.2, "38 s"), (119.9, "2 min"), (540, "9 min"),
         (7_199, "2.0 h"), (86_400 * 12, "12 d"), (float("inf"), "forever"), (-0.412, "-412 ms"),
+        (0.00004, "< 0.1 ms"), (0.00005, "0.1 ms"), (-0.00004, "0 ms"),
     ],
 )  # fmt: skip
 def test_a_span_has_the_unit_that_people_would_take(seconds: float, expected: str) -> None:

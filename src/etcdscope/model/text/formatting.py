@@ -18,7 +18,6 @@ from etcdscope.model.text.evidence_phrases import (
 
 # Upper bound in seconds, seconds per unit, decimals, unit.
 _DURATION_UNITS: tuple[tuple[float, float, int, str], ...] = (
-    (1e-9, 1e-3, 0, "ms"),
     (0.00095, 1e-3, 1, "ms"),
     (0.9995, 1e-3, 0, "ms"),
     (9.95, 1.0, 1, "s"),
@@ -27,6 +26,8 @@ _DURATION_UNITS: tuple[tuple[float, float, int, str], ...] = (
     (48 * 3600.0, 3600.0, 1, "h"),
     (float("inf"), 86400.0, 0, "d"),
 )
+# A time below the first is an error of rounding. One below the second would read as 0.0 ms.
+_ZERO_SECONDS, _LEAST_SECONDS = 1e-9, 0.00005
 _BINARY_UNITS = ((2**40, "TiB"), (2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB"))
 _DECIMAL_UNITS = ((1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB"))
 
@@ -35,6 +36,8 @@ def duration(seconds: float) -> str:
     """Format seconds: 0.4 ms, 412 ms, 1.4 s, 38 s, 9 min, 3.5 h, 12 d."""
     if not isfinite(seconds):
         return "forever"
+    if abs(seconds) < _LEAST_SECONDS:
+        return "0 ms" if seconds < _ZERO_SECONDS else "< 0.1 ms"
     _, scale, digits, unit = next(span for span in _DURATION_UNITS if abs(seconds) < span[0])
     return f"{seconds / scale:.{digits}f} {unit}"
 

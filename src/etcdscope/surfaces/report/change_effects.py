@@ -199,7 +199,7 @@ def _exceeds(one: float, other: float) -> bool:
 
 
 def _latency(seconds: float) -> str:
-    return f"{1000 * seconds:.1f} ms" if seconds < 0.00995 else duration(seconds)
+    return f"{1000 * seconds:.1f} ms" if 0.00095 <= seconds < 0.00995 else duration(seconds)
 
 
 def _load(rate: BeforeAndAfter) -> str:
