@@ -7,6 +7,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.persisted import SAVE_EVERY, PersistedStates
+from etcdscope.surfaces.report.history import stored_clusters
 
 NOW = 1_795_330_000.0
 HERE, THERE = "http://10.0.0.1:2379", "http://10.0.0.9:2379"
@@ -78,3 +79,15 @@ async def test_nothing_is_stored_without_a_history() -> None:
     memories.keep(seen(persisted("c1", HERE)))
 
     assert await memories.recall([HERE]) is None
+
+
+async def test_reports_call_a_cluster_without_a_name_by_its_context(tmp_path: Path) -> None:
+    async with History.open(tmp_path) as history:
+        states = PersistedStates(history)
+        states.context = "prod-eu"
+        states.keep(seen(persisted("c1", HERE)))
+        await history.flush()
+
+        (cluster,) = await stored_clusters(history.archive)
+
+    assert (cluster.name, cluster.alias) == ("c1", "prod-eu")

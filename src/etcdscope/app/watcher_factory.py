@@ -97,10 +97,11 @@ class WatcherFactory:
         """Apply the settings that need no new watcher: thresholds, labels and the target."""
         watcher.configure(self._start(one), one.labels)
         watcher.availability_target = one.availability_target
+        context = one.kubernetes.context if one.kubernetes else ""
+        watcher.store_context(context)
         if self.shared.outbox:
             from etcdscope.sinks.tracking import ClusterLabels
 
-            context = one.kubernetes.context if one.kubernetes else ""
             self.shared.outbox.describe(
                 ClusterLabels(one.name, one.labels, self._is_only(one), one.former_names, context)
             )

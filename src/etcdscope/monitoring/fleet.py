@@ -171,6 +171,10 @@ class ClusterWatcher:
     def availability_target(self, target: float | None) -> None:
         self._persisted_states.availability_target = target
 
+    def store_context(self, context: str) -> None:
+        """Store the kubeconfig's context, by which reports call a cluster without a name."""
+        self._persisted_states.context = context
+
     def view_keys(self) -> None:
         """Note that somebody looks at the count of the keys."""
         self.keys_viewed_at = self._shared.clock.now()

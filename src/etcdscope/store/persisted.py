@@ -17,6 +17,7 @@ SAVE_EVERY: Final = 5.0
 MEMORY: Final = "memory"
 NAME: Final = "name"
 AVAILABILITY_TARGET: Final = "availability-target"
+CONTEXT: Final = "context"
 # A renamed cluster keeps its key. A new cluster with its old name gets a key such as prod~2.
 REUSED_NAME_MARK: Final = "~"
 
@@ -25,7 +26,8 @@ class PersistedStates:
     """Stores the state of one cluster, and finds it again by its endpoints or configured name.
 
     ``key``: its name in the history; without one, its id at first contact.
-    ``availability_target``: it is stored for `report`, which reads no configuration.
+    ``availability_target`` and ``context``, that of a kubeconfig: they are stored for `report`,
+    which reads no configuration.
     """
 
     def __init__(self, history: "History | None", name: str = "", key: str = "") -> None:
@@ -35,7 +37,8 @@ class PersistedStates:
         self._kept, self._at = PersistedState(), 0.0
         self._setup = ClusterSetup(0.0, ())
         self.availability_target: float | None = None
-        self._kept_target: tuple[str, float | None] | None = None
+        self.context = ""
+        self._kept_settings: tuple[str, float | None, str] | None = None
 
     async def claim(self, former_names: Sequence[str] = ()) -> tuple[str, ...]:
         """Return the keys of this cluster in the history, and store its present name with them."""
@@ -97,9 +100,10 @@ class PersistedStates:
             if self._name and self._named != key:
                 self._history.persist(key, NAME, self._name)
                 self._named = key
-            if self._kept_target != (key, self.availability_target):
-                self._kept_target = key, self.availability_target
+            if self._kept_settings != (settings := (key, self.availability_target, self.context)):
+                self._kept_settings = settings
                 self._history.persist(key, AVAILABILITY_TARGET, self.availability_target)
+                self._history.persist(key, CONTEXT, self.context)
             watches = holds_kubernetes(window)
             setup = ClusterSetup.of(persisted, window.now, under_kubernetes=watches)
             if not setup.is_like(self._setup):

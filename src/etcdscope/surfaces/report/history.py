@@ -16,7 +16,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.values.kubernetes import KubernetesUse
 from etcdscope.sinks.alias import alias_of
 from etcdscope.store.archive import Archive
-from etcdscope.store.persisted import AVAILABILITY_TARGET, MEMORY, NAME
+from etcdscope.store.persisted import AVAILABILITY_TARGET, CONTEXT, MEMORY, NAME
 from etcdscope.surfaces.report.allowance import Allowance, allowance_of
 from etcdscope.surfaces.report.availability import Availability
 from etcdscope.surfaces.report.change_effects import ChangeEffect, read_change_effects
@@ -117,6 +117,7 @@ class ClusterHistory:
 
 async def stored_clusters(archive: Archive) -> list[StoredCluster]:
     names, saved = await archive.recall_all(NAME), await archive.recall_all(MEMORY)
+    contexts = await archive.recall_all(CONTEXT)
     states = {key: one for key, one in saved.items() if isinstance(one, PersistedState)}
     homes = {one.cluster: key for key, one in states.items() if key == one.home}
     groups: dict[str, list[str]] = {}
@@ -129,7 +130,7 @@ async def stored_clusters(archive: Archive) -> list[StoredCluster]:
             tuple(keys),
             {m.id: m.name for key in keys if key in states for m in states[key].known_roster()},
             any(key in states and states[key].kubernetes == KubernetesUse.ALL for key in keys),
-            "" if name in names.values() else _alias(states.get(name)),
+            "" if name in names.values() else contexts.get(name) or _alias(states.get(name)),
         )
         for name, keys in sorted(groups.items())
         # Until a member has answered, the agent stores a cluster under its address.
