@@ -190,6 +190,22 @@ async def test_a_snapshot_saved_after_the_deletion_outlives_the_compaction(lab, 
     assert await stored(lab, b"/f/") == values
 
 
+@pytest.mark.slow
+async def test_a_rerun_after_a_compaction_accepts_a_deletion_before_the_snapshot(lab, tmp_path):
+    await put(lab, numbered(b"/rerun/obsolete/", 30))
+    await delete_prefix(lab, b"/rerun/obsolete/")
+    values = await put(lab, numbered(b"/rerun/needed/", 5))
+    flags = ("--prefix=/rerun/", f"--from-snapshot={await save(lab, tmp_path)}", *flags_of(lab))
+    await delete_prefix(lab, b"/rerun/")
+    await undelete(*flags, "--yes")
+    await compact(lab)
+
+    again = await undelete(*flags, "--yes")
+
+    assert again["status"] == "nothing-to-do"
+    assert await stored(lab, b"/rerun/") == values
+
+
 async def test_a_snapshot_that_is_foreign_damaged_or_compacted_is_refused(lab, tmp_path):
     async with Lab.start(spec(version="3.4")) as other:
         await put(other, {b"/g/obsolete": b""})

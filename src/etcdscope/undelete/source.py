@@ -133,6 +133,8 @@ class KeySource:
         del accident, history  # the next history needs their memory
         if is_ours and self.guard and self.guard.connect:
             await self._check_live_history(old, saved_at, None, only_values=has_accident)
+            if self.passed_over and await self._has_recreated_keys(old, saved_at):
+                self.passed_over = None
         elif is_ours and self.request.latest_values and not has_accident:
             self.ledger.warnings.append(_ONLY_SNAPSHOT)
         return old
@@ -232,6 +234,12 @@ class KeySource:
         keys = {one.key for one in burst.deletions if one.finished and not one.superseded}
         if await self._missing(keys):
             self.passed_over = burst
+
+    async def _has_recreated_keys(self, old: OldKeys, after: int) -> bool:
+        """Such keys show a deletion after that revision, even if its history is compacted."""
+        keys = [one.key for one in old.keys if not one.has_lease and self.target.is_loss(one.key)]
+        pairs = self._reader().pairs(sorted(keys))
+        return bool([pair.key async for pair in pairs if pair.create_revision > after])
 
     async def _missing(self, keys: set[bytes]) -> set[bytes]:
         """Without a direct connection, every deleted key counts as missing."""
