@@ -23,6 +23,7 @@ from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_NODES, KUBER
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline, SlowGrowth
 from etcdscope.model.values.kubernetes import BackupSnapshot, Node, Nodes
 from etcdscope.surfaces.audit import sarif, schema, text
+from etcdscope.surfaces.audit_fleet import audit_line
 from etcdscope.surfaces.web.exposition import exposition
 
 GIB, DAY = 2.0**30, 86_400.0
@@ -250,3 +251,27 @@ def test_no_restart_is_called_safe_while_a_voter_is_missing():
             "The cluster lacks the vote of m2, so a restart of another member can lose the quorum.",
         )
     ]
+
+
+def test_the_snapshot_count_names_every_member_that_has_it():
+    state = state_of({s.FLAGS: (("snapshot-count", "10"),)})
+
+    assert "m1, m2 and m3 write a Raft snapshot" in to_act_on(state, "settings")["snapshot-count"]
+
+
+def test_root_is_not_advised_for_a_member_that_is_down():
+    state = State((), window=window({"m1": SOUND, "m2": SOUND}, away={"m3": refused()}))
+
+    lines = [line for section in review(state, ReviewFacts()) for line in section.lines]
+    unseen = [f"{one.value} {one.change}" for one in lines if one.level == "unknown"]
+
+    assert sum("m1 and m2" in text and "root" in text for text in unseen) == 3
+    assert sum("m3" in text and "etcdscope check" in text for text in unseen) == 3
+    assert not any("m3" in text and "root" in text for text in unseen)
+
+
+def test_the_line_of_a_cluster_that_does_not_respond_begins_with_that():
+    failed = check_of("client-tls", "m1", Assessment("fail", "plain HTTP"))
+    report = report_of("c1", [failed], NOW, complete=False, notes=["No member responds."])
+
+    assert audit_line(report).summary.startswith("The audit is incomplete. No member responds.")

@@ -17,7 +17,7 @@ def audit_line(report: AuditReport, *, strict: bool = False) -> ClusterLine:
     summary = report.headline or report.summary
     if not report.complete:
         reason = " ".join(("The audit is incomplete.", *report.notes[:1]))
-        summary = f"{summary} {reason}" if failed else reason
+        summary = f"{reason} {summary}" if failed else reason
     return ClusterLine(code, summary, failed)
 
 

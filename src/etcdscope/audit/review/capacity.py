@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import UTC
 
-from etcdscope.audit.review.findings import judged, lines_of, not_seen, source
+from etcdscope.audit.review.findings import judged, lines_of, not_seen, not_seen_of, source
 from etcdscope.audit.review.lines import AuditLine
 from etcdscope.audit.review.rules import CAPACITY
 from etcdscope.detect.facts.database import first_quota_forecast
@@ -91,12 +91,11 @@ def _disks(window: Window) -> Iterator[AuditLine]:
     for member in window.members:
         free, total = (window.number(member.id, signal, "data") for signal in (FS_FREE, FS_BYTES))
         if free is None or not total:
-            unseen.append(member.id)
+            unseen.append(member)
         else:
             value = f"The disk of {member.label} has {size(free)} of {size(total)} free."
             yield judged("disk-full", "fine", value, source("its host"), member.label)
-    if unseen:
-        yield not_seen("disk-full", f"disk and memory of {window.labels(unseen)}", ON_THEIR_HOSTS)
+    yield from not_seen_of(window, "disk-full", "disk and memory", unseen, ON_THEIR_HOSTS)
 
 
 def _memory(window: Window) -> Iterator[AuditLine]:

@@ -1,12 +1,17 @@
 """Turns the findings of detectors into lines, so that the review decides nothing a second time."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
 
 from etcdscope.audit.review.lines import AuditLine, Judgement
 from etcdscope.audit.review.rules import REVIEW_RULES
+from etcdscope.diagnose.member_state import member_state
+from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.signal import FLAGS
 from etcdscope.model.timeseries.window import Window
+
+NO_RESPONSE: Final = "No response came from there. For the reason, run etcdscope check."
 
 
 def lines_of(window: Window, findings: Iterable[Finding], ids: Collection[str]) -> list[AuditLine]:
@@ -41,3 +46,19 @@ def source(name: str) -> str:
 
 def not_seen(rule: str, what: str, remedy: str) -> AuditLine:
     return AuditLine(rule, "unknown", what, change=remedy)
+
+
+def responding(window: Window, members: Iterable[Member]) -> list[str]:
+    """Return their ids. Root on its host shows no more of a member whose process is gone."""
+    return [member.id for member in members if member_state(window, member).reachable]
+
+
+def not_seen_of(
+    window: Window, rule: str, what: str, members: Collection[Member], remedy: str
+) -> Iterator[AuditLine]:
+    """``remedy``: for the members that respond."""
+    up = responding(window, members)
+    down = [member.id for member in members if member.id not in up]
+    for ids, advice in ((up, remedy), (down, NO_RESPONSE)):
+        if ids:
+            yield not_seen(rule, f"{what} of {window.labels(ids)}", advice)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from etcdscope.audit.review.findings import NO_RESPONSE, not_seen, responding
 from etcdscope.audit.review.lines import AuditLine
 from etcdscope.detect.facts.restart import files_of, restart_outlook
 from etcdscope.detect.status.voters import voters
@@ -42,9 +43,12 @@ def restart_lines(window: Window) -> Iterator[AuditLine]:
             basis,
         )
     elsewhere = [m for m, one in outlooks.items() if files_of(m.label) in one.unseen]
-    merged = {
-        files_of(m.label): files_of(window.labels(m.id for m in elsewhere)) for m in elsewhere
-    }
-    unseen = (merged.get(what, what) for one in outlooks.values() for what in one.unseen)
+    up = responding(window, elsewhere)
+    if up:
+        yield AuditLine("restart-would-fail", "unknown", files_of(window.labels(up)))
+    if down := [member.id for member in elsewhere if member.id not in up]:
+        yield not_seen("restart-would-fail", f"the files of {window.labels(down)}", NO_RESPONSE)
+    merged = {files_of(member.label) for member in elsewhere}
+    unseen = (what for one in outlooks.values() for what in one.unseen if what not in merged)
     for what in dict.fromkeys(unseen):
         yield AuditLine("restart-would-fail", "unknown", what)

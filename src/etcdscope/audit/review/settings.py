@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from etcdscope.audit.review.capacity import ON_THEIR_HOSTS
-from etcdscope.audit.review.findings import judged, line_of, lines_of, not_seen, source
+from etcdscope.audit.review.findings import judged, line_of, lines_of, not_seen_of, source
 from etcdscope.audit.review.lines import AuditLine, Judgement
 from etcdscope.audit.review.storage import (
     MemberSettings,
@@ -65,9 +65,11 @@ def settings_lines(
     yield from snapshot_lines(window, settings, known)
     yield from lines_of(window, findings, {"flags-drift"}) or _differences(window, settings, known)
     yield from _versions(window, findings)
-    if unseen := window.labels(member for member in given if member not in known):
-        remedy = f"{ON_THEIR_HOSTS} A file that has changed since the start does not count."
-        yield not_seen("flags-drift", f"variables and configuration files of {unseen}", remedy)
+    unseen = [member for member in window.members if member.id not in known]
+    remedy = f"{ON_THEIR_HOSTS} A file that has changed since the start does not count."
+    yield from not_seen_of(
+        window, "flags-drift", "variables and configuration files", unseen, remedy
+    )
 
 
 def _of_raft(window: Window, limits: Mapping[str, Limits], known: set[str]) -> Iterator[AuditLine]:

@@ -6,10 +6,11 @@ from typing import Final
 
 from etcdscope.audit.review.capacity import memory_limit
 from etcdscope.audit.review.findings import source
-from etcdscope.audit.review.lines import AuditLine
+from etcdscope.audit.review.lines import AuditLine, Judgement
 from etcdscope.detect.observed import observed
 from etcdscope.inputs.durations import duration_or_none
 from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES, version_of
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     PROCESS_START,
@@ -133,21 +134,29 @@ def _per_second(window: Window, signal: Signal) -> float:
 
 
 def snapshot_lines(window: Window, settings: MemberSettings, known: set[str]) -> list[AuditLine]:
-    """Return the advice for the first member that needs some, or else one line that is fine."""
+    """Return a line for each count that needs a change, or else for each count."""
+    alike: dict[tuple[Judgement, str], dict[str, AuditLine]] = {}
+    for member, flags in settings.items():
+        if member in known or "snapshot-count" in flags:
+            line = _snapshot_line(window, member, flags)
+            alike.setdefault((line.level, line.value), {})[member] = line
     lines = [
-        _snapshot_line(window, member, flags)
-        for member, flags in settings.items()
-        if member in known or "snapshot-count" in flags
+        replace(
+            next(iter(by_member.values())),
+            value=f"{window.labels(by_member)} write{'s' * (len(by_member) == 1)} {what}.",
+        )
+        for (_, what), by_member in alike.items()
     ]
-    return sorted(lines, key=lambda line: line.level == "fine")[:1]
+    return [line for line in lines if line.level != "fine"] or lines
 
 
 def _snapshot_line(window: Window, member: str, flags: Mapping[str, str]) -> AuditLine:
+    """Its value lacks the subject, so that members can share a line."""
     version = version_of(window.string(member, VERSION, within=VERSION.keep))
     keeps_entries = version is not None and version < (3, 6, 0)
     default = _OLD_SNAPSHOT_COUNT if keeps_entries else _SNAPSHOT_COUNT
     entries = parse_uint(flags.get("snapshot-count", "")) or default
-    value = f"{window.label(member)} writes a Raft snapshot every {count(entries)} entries."
+    value = f"a Raft snapshot every {count(entries)} entries"
     change = f"Set --snapshot-count={_SNAPSHOT_COUNT} on all members."
     if entries < _MIN_SNAPSHOT_COUNT:
         basis = "Each one makes writes wait for a commit of the database."
