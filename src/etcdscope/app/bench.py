@@ -15,6 +15,7 @@ from etcdscope.loadtest.options import LoadOptions, OnProgress
 from etcdscope.loadtest.runner import LoadTest
 from etcdscope.loadtest.safety import LoadPlan, plan_load, refusal
 from etcdscope.model.commands.bench import BenchResult
+from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.runtime.clock import SystemClock
 
@@ -51,4 +52,6 @@ async def execute(settings: Settings, plan: LoadPlan, progress: OnProgress) -> B
             member.id: await stack.enter_async_context(clients.caller(member.endpoint, deadline))
             for member in plan.targets
         }
-        return await LoadTest(plan, callers, sources, progress).run()
+        result = await LoadTest(plan, callers, sources, progress).run()
+    summary = connection_of(route, settings, os.environ).repeated_in(result.bottleneck.summary)
+    return replace(result, bottleneck=replace(result.bottleneck, summary=summary))

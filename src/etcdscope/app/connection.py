@@ -59,6 +59,7 @@ def with_connection(result: OperationResult, connection: UsedConnection) -> Oper
     return replace(
         result,
         summary=repeated(result.summary),
+        registry_command=repeated(result.registry_command),
         plan=replace(plan, refusal=repeated(plan.refusal), notes=tuple(map(repeated, plan.notes))),
     )
 

@@ -37,9 +37,10 @@ from etcdscope.undelete.old_keys import OldKeys, Progress
 from etcdscope.undelete.source import KeySource
 from etcdscope.undelete.target import KeyGroup, Ledger, UndeleteTarget
 
+SAVE_COMMAND: Final = "etcdscope backup save DIRECTORY"
 SAVE_HISTORY: Final = (
-    "The next compaction destroys the old values. To keep them, first run etcdscope backup save"
-    " DIRECTORY. Then add --from-snapshot to later runs."
+    "The next compaction destroys the old values. To keep them, first run {}. Then add"
+    " --from-snapshot to later runs."
 )
 _UNFINISHED: Final = {KeyState.MISSING, KeyState.EXISTS, KeyState.BEING_DELETED, KeyState.REJECTED}
 _TOTALS: Final = {KeyState.EXISTS: "with another value", KeyState.BEING_DELETED: "being deleted"}
@@ -212,7 +213,7 @@ class UndeleteRun:
         unfinished = status not in (OperationStatus.DONE, OperationStatus.NOTHING_TO_DO)
         is_at_risk = old and not (self.snapshot or old.incomplete or source.blind)
         if unfinished and is_at_risk and END_NOSPACE not in summary:
-            summary = f"{summary} {SAVE_HISTORY}".strip()
+            summary = f"{summary} {SAVE_HISTORY.format(SAVE_COMMAND)}".strip()
         cluster = self.guard.cluster if self.guard else ClusterState()
         retry = self._retry
         if USE_SNAPSHOT in summary and not self.snapshot and (path := newest_snapshot(cluster)):

@@ -104,10 +104,19 @@ def undelete(
     from etcdscope.cli.operate.undelete_dialog import KeyListDialog
     from etcdscope.surfaces.undelete import undelete_object
     from etcdscope.undelete.kubernetes.encryption import load_keys
-    from etcdscope.undelete.run import SAVE_HISTORY
+    from etcdscope.undelete.next_steps import command_line
+    from etcdscope.undelete.run import SAVE_COMMAND, SAVE_HISTORY
 
     output.open_log()
-    _require_source(from_revision, from_snapshot, since)
+    connection = {"user": cluster.user and cluster.user.partition(":")[0]} | {
+        name: getattr(cluster, name) for name in _CONNECTION_FLAGS
+    }
+    to_etcd = {"namespace": cluster.namespace} | connection
+    if select.selection().names_objects:
+        to_etcd["kubernetes"] = True
+    save_flags = command_line((*_flag_words(to_etcd), *cluster.impersonation.flags))
+    save = f"{SAVE_COMMAND} {save_flags}".strip()
+    _require_source(from_revision, from_snapshot, since, save)
     repeated = {
         "from_snapshot": from_snapshot,
         "identity": identity,
@@ -116,8 +125,7 @@ def undelete(
         "reassign_addresses": reassign_addresses or None,
         "quota_backend_bytes": quota_backend_bytes,
         "etcd_namespace": cluster.namespace,
-        "user": cluster.user and cluster.user.partition(":")[0],
-    } | {name: getattr(cluster, name) for name in _CONNECTION_FLAGS}
+    } | connection
     request = UndeleteRequest(
         selection=_required(select.selection()),
         revision=from_revision,
@@ -146,7 +154,7 @@ def undelete(
         try:
             result = run(undeleting.undelete(settings, request, dialog, snapshot, keys))
         except (KeyboardInterrupt, SystemExit):
-            notice(dialog.interruption(), *(() if snapshot else (SAVE_HISTORY,)))
+            notice(dialog.interruption(), *(() if snapshot else (SAVE_HISTORY.format(save),)))
             raise
     if flags.json:
         write_json(undelete_object(result))
@@ -182,11 +190,13 @@ def _flag_words(values: dict[str, object]) -> Iterator[str]:
                 yield f"{flag}={masked_url(text) if '://' in text else text}"
 
 
-def _require_source(revision: int | None, snapshot: Path | None, since: str | None) -> None:
+def _require_source(
+    revision: int | None, snapshot: Path | None, since: str | None, save: str
+) -> None:
     if revision is None and snapshot is None and since is None:
         raise SettingsError(
             "undelete: give --since 10m, --from-revision N or --from-snapshot FILE. The next"
-            " compaction destroys deleted values, so first run etcdscope backup save DIRECTORY."
+            f" compaction destroys deleted values, so first run {save}."
         )
     if revision is not None and since is not None:
         raise SettingsError("undelete: give either --since or --from-revision.")

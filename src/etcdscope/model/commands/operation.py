@@ -79,7 +79,7 @@ class OperationResult(Struct, frozen=True):
 
     ``cluster``: the state for which ``plan`` was made.
     ``runbook``: how to do the plan by hand.
-    ``keyspace``: set if live keys fill the quota.
+    ``keyspace``: set if live keys fill the quota. ``registry_command`` shows more of it.
     ``unresolved``: incidents that need manual action.
     """
 
@@ -93,3 +93,4 @@ class OperationResult(Struct, frozen=True):
     keyspace: KeyspaceCount | None = None
     unresolved: tuple[Incident, ...] = ()
     snapshot: HistoryCopy | None = None
+    registry_command: str = "etcdscope registry"

@@ -122,7 +122,7 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
         yield from step_lines(without_fix(incident.runbook), width)
         yield []
     if result.keyspace:
-        yield from _largest(result.keyspace, width)
+        yield from _largest(result.keyspace, result.registry_command, width)
     if not result.plan.actions:
         for note in result.plan.notes:
             yield from paragraph(note, width)
@@ -157,7 +157,7 @@ def step_lines(steps: Iterable[Step], width: int | None) -> Lines:
             yield [("     ", ""), (replace_unprintable(step.run), "cyan")]
 
 
-def _largest(keyspace: KeyspaceCount, width: int | None) -> Lines:
+def _largest(keyspace: KeyspaceCount, command: str, width: int | None) -> Lines:
     yield [("Largest prefixes", "bold")]
     for cell in keyspace.by_resource()[:LARGEST]:
         row = f"{cell.prefix} (keys: {count(cell.keys)})"
@@ -165,5 +165,6 @@ def _largest(keyspace: KeyspaceCount, width: int | None) -> Lines:
     yield [("Largest keys", "bold")]
     for key in keyspace.largest[:LARGEST]:
         yield from paragraph(key.key, width, indent=f"{size(key.value_bytes):>10}  ")
-    yield from paragraph(f"{DELETE_OR_RAISE} etcdscope registry shows more.", width)
+    yield from paragraph(f"{DELETE_OR_RAISE} This command shows more:", width)
+    yield [("  ", ""), (replace_unprintable(command), "cyan")]
     yield []
