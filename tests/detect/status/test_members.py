@@ -15,6 +15,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     APPLIED_INDEX,
+    CONNECT_SECONDS,
     DISCONNECT,
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
@@ -128,6 +129,16 @@ def test_a_steady_delay_is_bad_service_from_half_a_second(usual, service):
     slow = reads("..........", usual) | {SERIALIZABLE_SECONDS: 0.001}
 
     assert status(cluster(slow), "m3").service == service
+
+
+@pytest.mark.parametrize(
+    ("pattern", "service"),
+    [(".ss.s.", "unknown"), ("..s.x.s.", "unknown"), (".x.s.x.", "badly"), ("...sssss", "badly")],
+)
+def test_a_few_stalls_of_a_distant_member_may_be_lost_packets_on_the_way(pattern, service):
+    distant = reads(pattern, 0.12) | {SERIALIZABLE_SECONDS: 0.12, CONNECT_SECONDS: 0.12}
+
+    assert status(cluster(distant), "m3").service == service
 
 
 def test_a_read_that_was_timed_late_is_no_baseline_for_a_steady_delay():
