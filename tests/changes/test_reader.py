@@ -128,6 +128,20 @@ async def test_deleted_resources_are_named_although_their_keys_cannot_be_read(re
     assert (found.revision, found.estimated) == (LAST - 2, True)
 
 
+async def test_deleted_keys_that_exist_again_are_counted_apart():
+    async with Lab.start(LabSpec(1, "3.5", "loopback")) as lab, caller_of(lab) as caller:
+        for number in range(10):
+            written = await caller.unary("KV", "Put", key=pod(number))
+        await caller.once("KV", "DeleteRange", key=pod(2), range_end=b"/registry/pods0")
+        for number in range(5):
+            await caller.unary("KV", "Put", key=pod(number))
+        comparison = KeyComparison(MemberReader.of(caller, SystemClock()), SystemClock())
+
+        found = await comparison.since(written.header.revision)
+
+    assert (found.keys_before, found.lost, found.recreated) == (10, 5, 3)
+
+
 async def test_the_load_view_reads_further_back_when_a_longer_period_is_asked_for(lab):
     async with agent(*flags_of(lab)) as (_, url):
         for seconds in (5, 60):

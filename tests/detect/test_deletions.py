@@ -173,6 +173,12 @@ def test_the_summary_says_how_long_the_history_lasts(seen, words):
     assert words in keys_deleted(seen)[0].summary
 
 
+def test_the_summary_counts_deleted_keys_that_exist_again():
+    (finding,) = keys_deleted(compared(replace(DELETION, recreated=90)))
+
+    assert "; 90 more were deleted and have been created again. Revision" in finding.summary
+
+
 @pytest.mark.parametrize(("prefix", "word"), [("/app/", "/app/"), ("", "''"), ("/$(id)/", "''")])
 def test_the_command_holds_no_key_that_a_shell_would_interpret(prefix, word):
     values = placeholder_values(compared(replace(DELETION, prefix=prefix)))[""]

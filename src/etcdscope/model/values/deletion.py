@@ -27,6 +27,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     """Keys that existed at ``revision`` and were deleted, excluding Events and leased keys.
 
     ``compared_revision``: the revision at which they were missing; 0 if it is unknown.
+    ``recreated``: how many further keys were deleted, but existed again by then.
     ``keys_before``, ``keys_after``: the total number of keys.
     ``routine``: how many of the lost keys were objects that come and go, such as Pods and Jobs.
     ``filler``: how many others were among the keys that had filled the quota.
@@ -51,6 +52,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     filler: int = 0
     compared_revision: int = 0
     description: str = ""
+    recreated: int = 0
 
     @property
     def expected(self) -> int:

@@ -93,7 +93,7 @@ class KeyComparison:
         self._namespaces = Counter[str]()
         self._directories = Counter[bytes]()  # of the objects in a namespace
         self._estimated = False
-        self._sampled_pages = 0
+        self._recreated = self._sampled_pages = 0
         self._started_at = clock.now()
 
     async def since(self, revision: int, *, exact: bool = False) -> KeyDeletion:
@@ -130,6 +130,7 @@ class KeyComparison:
             routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
             filler=filler.total(),
             compared_revision=self._new_revision,
+            recreated=self._recreated,
         )
 
     async def _shrunk_fillers(self) -> dict[bytes, int]:
@@ -238,13 +239,15 @@ class KeyComparison:
                 return
 
     async def _compare_page(self, old: Sequence[KeyMetadata]) -> None:
-        """Count the keys in ``old`` that no longer exist."""
+        """Count the keys in ``old`` that no longer exist, and those that were created again."""
         missing = {entry.key for entry in old if not _is_temporary(entry)}
         if not missing:
             return
         begin, end = min(missing), max(missing) + b"\0"
         async for page in self._reader.pages(begin, end, self._new_revision, keys_only=True):
-            missing.difference_update(entry.key for entry in page.keys)
+            present = [entry for entry in page.keys if entry.key in missing]
+            self._recreated += sum(entry.create_revision > self._old_revision for entry in present)
+            missing.difference_update(entry.key for entry in present)
         for key in sorted(missing):
             self._prefixes[reported_prefix(key)] += 1
             if is_object_key(key) and (namespace := locate_key(key).namespace):

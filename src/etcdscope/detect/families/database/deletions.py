@@ -202,6 +202,8 @@ def _describe_deletion(deletion: KeyDeletion) -> str:
         summary += (
             f", in {noun} {_list_largest(deletion.namespaces, with_counts=not deletion.estimated)}"
         )
+    if deletion.recreated:
+        summary += f"; {count(deletion.recreated)} more were deleted and have been created again"
     return summary
 
 
