@@ -1,7 +1,7 @@
 """An agent that lags for nearly all of each second still keeps one incident for one fault."""
 
 import pytest
-from tests.simulation.run import events_of
+from tests.simulation.run import events_of, run_scenario
 from tests.simulation.scenario import parse
 
 from etcdscope.model.incident import EventKind
@@ -42,3 +42,11 @@ def test_a_lost_quorum_is_one_incident(lag, begin, end):
     text = f"{CLUSTER}\n5s lag={lag}\n20s m1,m2 {begin}\n80s m1 {end}\n90s m2 {end}\n140s end"
 
     assert story(text) == [(EventKind.OPENED, "quorum-lost"), (EventKind.CLOSED, "quorum-lost")]
+
+
+def test_a_mild_lack_of_cpu_that_lag_could_explain_is_not_healthy():
+    run = run_scenario(parse(f"{CLUSTER}\n0s m3 starved waits=130ms  lag=700ms\n40s end"))
+
+    said = {shown.verdict.sentence for shown in run.shown if shown.at > 10}
+    assert said
+    assert all("m3 may be slow, but etcdscope runs too late to tell" in one for one in said)

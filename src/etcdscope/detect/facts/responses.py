@@ -86,6 +86,13 @@ def responds_slowly(window: Window, member: str) -> bool:
     return delay is not None and delay.least >= SLOW_STEP_SECONDS
 
 
+def seems_slow(window: Window, member: str) -> bool:
+    """Return whether its last responses were slow, unless the agent had lag that it missed."""
+    times = window.numbers(member, RAFT_STATUS_SECONDS, over=inf)[-MIN_RESPONSES:]
+    slow = SLOW_STEP_SECONDS + _way_of_a_page(window, member)
+    return len(times) == MIN_RESPONSES and median_low(times) >= slow
+
+
 def may_answer_late(window: Window, member: str) -> bool:
     """Return whether a silent member was so slow that its silence does not show a freeze yet."""
     is_brief = silence_duration(window, member) < LONGEST_PAUSE_SECONDS

@@ -21,6 +21,7 @@ from etcdscope.detect.facts.health import last_read_succeeded, missing_evidence
 from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach, unasked_majority
+from etcdscope.detect.facts.responses import responds_slowly, seems_slow
 from etcdscope.detect.facts.sources import DENIED, METRICS_REMEDY
 from etcdscope.detect.facts.storage_writes import (
     WRITE_MAX_AGE_SECONDS,
@@ -161,11 +162,20 @@ def _voters(window: Window) -> VitalSign:
         needs_peers = _responding(window) and any(is_out_of_reach(window, m) for m in states.unsure)
         fixable = needs_peers and not awaits_keepalives(window)
         return VitalSign("voters", "unknown", reason, METRICS_REMEDY if fixable else "")
+    return _present_voters(window)
+
+
+def _present_voters(window: Window) -> VitalSign:
+    total = len(window.voters)
     if unproven := [voter.id for voter in window.voters if is_unproven(window, voter.id)]:
         reason = f"no recent read shows that {window.labels(unproven)} can serve clients in time"
         link = "since" if len(unproven) == total else "and"  # else the member may be at fault
         excuse = f", {link} etcdscope itself runs late" if may_poll_less(window) else ""
         return VitalSign("voters", "unknown", reason + excuse)
+    slow = [m.id for m in window.voters if may_poll_less(window) and seems_slow(window, m.id)]
+    if unproven := [member for member in slow if not responds_slowly(window, member)]:
+        reason = f"{window.labels(unproven)} may be slow, but etcdscope runs too late to tell"
+        return VitalSign("voters", "unknown", reason)
     return VitalSign("voters", "good", f"{total} of {total} present")
 
 
