@@ -15,7 +15,12 @@ from etcdscope.model.status import Indication
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.vitals import VitalSign
 
-_UNANSWERED = (Indication.NO_RESPONSE, Indication.HEARD_BY_PEERS, Indication.ONLY_PEER_PORT)
+_UNANSWERED = (
+    Indication.NO_RESPONSE,
+    Indication.HEARD_BY_PEERS,
+    Indication.ONLY_PEER_PORT,
+    Indication.FAILS_HANDSHAKE,
+)
 
 
 def service_level(

@@ -50,6 +50,7 @@ class Indication(Enum):
     HEARD_BY_PEERS = "it does not respond, but its peers still hear it"
     SEEN_BY_PEERS = "nobody polls it, but its peers hear it"
     ONLY_PEER_PORT = "its peer port is open, but its client URL has never worked"
+    FAILS_HANDSHAKE = "it runs, but TLS fails between it and etcdscope"
     NO_RESPONSE = "it does not respond"
     REMOVED = "it has been removed from the cluster"
     NOT_ASKED = "no poll of it has ended"

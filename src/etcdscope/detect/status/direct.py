@@ -41,7 +41,7 @@ from etcdscope.detect.facts.shutdown import (
     may_be_draining,
     may_drain_unobserved,
 )
-from etcdscope.detect.facts.sources import rejects_polls
+from etcdscope.detect.facts.sources import fails_handshake, rejects_polls
 from etcdscope.detect.facts.waits import waits
 from etcdscope.detect.status import pods
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure
@@ -70,7 +70,9 @@ def sighting(window: Window, member: str) -> Sighting:
         return Sighting(_of_responding(window, member))
     refuses = port_state(window, member) is PortState.REFUSED
     seen = _of_refusing(window, member) if refuses else _of_silent(window, member)
-    if seen.indication is Indication.REMOVED:
+    if not refuses and seen.heard is None and _is_back_unseen(window, member):
+        seen = Sighting(Indication.FAILS_HANDSHAKE)
+    if seen.indication in (Indication.REMOVED, Indication.FAILS_HANDSHAKE):
         return seen
     if is_joining(window, member):
         return Sighting(Indication.NEW, False if refuses and not seen.heard else seen.heard)
@@ -78,6 +80,12 @@ def sighting(window: Window, member: str) -> Sighting:
         return seen
     drains = refuses and seen.indication is not Indication.REFUSES
     return Sighting(Indication.CLIENT_PORT_CLOSED if drains else Indication.SHUT_DOWN, seen.heard)
+
+
+def _is_back_unseen(window: Window, member: str) -> bool:
+    """A process that fails the handshake runs, whatever became of the one before it."""
+    has_exited = window.last_response_at(member) and refused_since(window, member)
+    return bool(has_exited) and fails_handshake(window, member)
 
 
 def _heard(peers: PeerReachability) -> bool | None:

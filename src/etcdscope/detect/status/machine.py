@@ -28,6 +28,7 @@ INDICATED: Final[Mapping[Indication, Condition]] = {
     Indication.HEARD_BY_PEERS: Condition.UNREACHABLE,
     Indication.SEEN_BY_PEERS: Condition.UNREACHABLE,
     Indication.ONLY_PEER_PORT: Condition.SILENT,
+    Indication.FAILS_HANDSHAKE: Condition.SILENT,
     Indication.NO_RESPONSE: Condition.SILENT,
     Indication.REMOVED: Condition.UNKNOWN,
     Indication.NOT_ASKED: Condition.UNKNOWN,
