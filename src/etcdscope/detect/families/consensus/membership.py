@@ -557,8 +557,10 @@ def reconfiguration_refused(window: Window, limits: Limits) -> Iterator[Finding]
 def _is_disconnected_from_leader(window: Window, leader_id: str, voter: str) -> bool:
     """Return whether the leader has no connection to a voter that etcdscope can still reach."""
     inactive_seconds = window.held_seconds(leader_id, ACTIVE_PEERS, 0.0, voter)
+    scraped_at = window.columns(leader_id, ACTIVE_PEERS, voter).newest.at
     return (
         inactive_seconds >= MIN_DISCONNECTED_SECONDS
+        and scraped_at > status(window, voter).away.until
         and responds(window, voter)
         and responds(window, leader_id)
     )
