@@ -146,7 +146,7 @@ def test_a_member_stops_counting_as_soon_as_it_is_cut_off():
     said = verdict(window(serving | {"m3": {RAFT_LEAD: ["m1", "", "", "", "", ""]}}), ())
 
     assert (said.level, said.margin) == (Level.WARNING, 0)
-    assert said.sentence.startswith("Not healthy: m3 is cut off from the leader.")
+    assert said.sentence.startswith("Not healthy: m3 does not hear the leader.")
 
 
 def test_a_recovering_incident_no_longer_says_that_writes_fail():

@@ -4,7 +4,7 @@ A detector asks this view. It does not itself allow for counter resets, the scra
 agent's own lag, or the time that a member needs to catch up.
 """
 
-from etcdscope.detect.facts.agent_lag import timing_error
+from etcdscope.detect.facts.agent_lag import may_poll_less, timing_error
 from etcdscope.detect.facts.liveness import host_is_silent, silence_duration
 from etcdscope.detect.status.members import status
 from etcdscope.model.source import SourceName
@@ -37,6 +37,14 @@ class ObservedMember(Measurements, frozen=True, gc=False):
     @property
     def host_is_silent(self) -> bool:
         return host_is_silent(self.window, self.id)
+
+    @property
+    def is_scraped_rarely(self) -> bool:
+        return may_poll_less(self.window)
+
+    def has_rate_after(self, at: float) -> bool:
+        """Return whether two scrapes have completed after that time."""
+        return sum(scraped_at > at for scraped_at in self.scrape_times) >= 2
 
     def is_timed_within(self, seconds: float) -> bool:
         """Return whether the measured response times are too long by at most this much."""

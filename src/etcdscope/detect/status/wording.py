@@ -18,7 +18,7 @@ UNCONFIRMED: Final = "unconfirmed"
 # For one member, and for several.
 _PREDICATES: Final = {
     Condition.LEADERLESS: ("has no leader", "have no leader"),
-    Condition.ISOLATED: ("is cut off from the leader", "are cut off from the leader"),
+    Condition.ISOLATED: ("does not hear the leader", "do not hear the leader"),
     Condition.STALLED: ("writes nothing to its disk", "write nothing to their disks"),
     Condition.NEVER_STARTED: ("has never started", "have never started"),
     Condition.JOINING: ("is joining", "are joining"),

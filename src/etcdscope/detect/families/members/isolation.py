@@ -31,6 +31,7 @@ from etcdscope.detect.status.direct import is_within_election
 from etcdscope.detect.status.directions import MIN_CUT_SECONDS
 from etcdscope.detect.status.links import network
 from etcdscope.detect.status.members import status
+from etcdscope.detect.status.transitions import MAX_STALL_SECONDS
 from etcdscope.detect.status.voters import voters
 from etcdscope.detect.status.wording import UNCONFIRMED
 from etcdscope.detect.traits import Trait
@@ -132,8 +133,8 @@ def _leaderless_finding(
     return Finding(
         Subject.member(member),
         Severity.WARNING,
-        f"{name} is cut off from leader {leader_name}: it has no leader, while a quorum"
-        f" follows {leader_name}",
+        f"{name} is cut off from leader {leader_name}, or loses most packets: it has no leader,"
+        f" while a quorum follows {leader_name}",
         (
             window.evidence(member, LEADER, "none", says=f"{name} answers, without a leader"),
             window.evidence(
@@ -167,11 +168,20 @@ def _reaches_nobody(window: Window, member: str, loss: NotFollowing) -> bool:
     """Return whether no link is known to work, and waiting would show no more."""
     leader_id, links = leader(window), network(window)
     followers = [peer for peer in loss.agreeing if peer != leader_id]
-    directions = [links.direction(*d) for p in loss.agreeing for d in both_ways(link_of(p, member))]
+    # A late agent's last scrapes span the time before the fault, and the next one is far off.
+    is_late = observed(window, member).is_scraped_rarely
+    directions = [
+        links.direction(sender, receiver)
+        for peer in loss.agreeing
+        for sender, receiver in both_ways(link_of(peer, member))
+        if not is_late or observed(window, receiver).has_rate_after(loss.first_seen_at)
+    ]
     if link_of(member, leader_id) in links.blame.links or any(map(_gets_through, directions)):
         return False
     if all(links.direction(member, peer).is_silent for peer in followers):
         return True
+    if is_late:
+        return not is_within_election(window, leader_id, loss)
     can_wait = is_within_election(window, leader_id, loss) or any(
         observed(window, peer).awaits_scrape(loss.first_seen_at + IN_FLIGHT_SECONDS)
         for peer in followers
@@ -187,6 +197,12 @@ def _gets_through(one: DirectionStatus) -> bool:
     return one.state in (LinkState.WORKING, LinkState.LOSSY) and not one.awaits_retry
 
 
+def _may_be_a_stall(window: Window, member: str) -> bool:
+    """A lossy link is silent for seconds too, and a new agent has not seen what came before."""
+    is_new = window.now - window.began < MAX_STALL_SECONDS
+    return is_new and not any(window.values(member, RAFT_LEAD, over=MAX_STALL_SECONDS))
+
+
 def _isolation_finding(
     window: Window,
     member: str,
@@ -200,6 +216,8 @@ def _isolation_finding(
     state = window.string(member, RAFT_STATE) or ""
     is_proven = bool({*lost} & {*followers})
     extent = "" if is_proven else ", or at least from the leader"
+    if not is_proven or _may_be_a_stall(window, member):
+        extent += ", or most packets are lost"
     plural = f"{window.labels(isolated)} are cut off from their peers{extent}: they have"
     singular = f"{name} is cut off from its peers{extent}: it has"
     return Finding(
