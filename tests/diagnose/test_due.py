@@ -163,7 +163,7 @@ def rendered_at(polls=None, other_fault_from=99, depth=Depth.AFFECTED):
         seconds.append(window.now - START)
         return steps
 
-    state = evaluated(State((lasting, other), fit_to=fit_to), range(34), polls, depth)
+    state = evaluated(State((lasting, other), fit_to=fit_to), range(64), polls, depth)
     assert state.incidents[0].runbook[0].say == "Mend it."
     return seconds
 
@@ -172,4 +172,4 @@ def test_a_runbook_is_rendered_again_only_when_what_it_is_made_of_may_have_chang
     assert rendered_at({9: SourceName.METRICS}) == [0, RENEW_AFTER_SECONDS]
     assert rendered_at({9: SourceName.BACKUP}) == [0, 9]
     assert rendered_at(other_fault_from=10) == [0, 10]
-    assert rendered_at(depth=Depth.ALL) == [*range(34)]
+    assert rendered_at(depth=Depth.ALL) == [*range(64)]

@@ -406,7 +406,7 @@ def _renderer(
     kept = state.runbooks
     if depth is Depth.ALL or not kept.still_valid(news, faults):
         kept = KeptRunbooks(window.now, faults)
-    return kept.continued(lambda steps, values: fit_to(window, steps, values, faults))
+    return kept.continued(window, lambda steps, values: fit_to(window, steps, values, faults))
 
 
 def _context(window: Window, state: State, render: RunbookRenderer) -> Context:

@@ -81,7 +81,7 @@ FREQUENT_SOURCES = frozenset(
     }
 )
 # Each of their readings has new numbers, so it says nothing new about a setting or a trend.
-MEASURING_SOURCES = FREQUENT_SOURCES | {SourceName.METRICS, SourceName.HOST}
+MEASURING_SOURCES = FREQUENT_SOURCES | {SourceName.METRICS, SourceName.HOST, SourceName.HASHES}
 RAFT_POLL_SECONDS = 0.5
 HEARTBEAT_SECONDS = 1.0
 DEFAULT_SCRAPE_SECONDS = 5.0
