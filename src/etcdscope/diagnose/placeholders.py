@@ -1,6 +1,7 @@
 """Values for the placeholders in runbook commands, such as ``{member_id}``."""
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 
 from etcdscope.detect.facts.apiservers import apiserver_url
 from etcdscope.detect.facts.deletions import last_deletion
@@ -106,6 +107,7 @@ def _non_empty(**values: str) -> dict[str, str]:
     return {name: value for name, value in values.items() if value}
 
 
+@lru_cache(maxsize=4096)
 def _url_values(prefix: str, url: str) -> Values:
     """Return scheme, host, port and host:port of a URL; nothing if it is invalid.
 

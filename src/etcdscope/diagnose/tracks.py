@@ -312,12 +312,13 @@ def can_reach(cause: str, subject: Subject, effect: Finding) -> bool:
 
 
 def explains(cause: Track, effect: Track, now: float) -> bool:
+    if not (explanations := explanations_for(cause.finding.detector, effect.finding.detector)):
+        return False
     # A fault that only the previous run has seen is no evidence of anything worse than itself.
     if not cause.observed and effect.finding.severity > cause.finding.severity:
         return False
     return cause.finding.key not in effect.finding.not_caused_by and any(
-        _applies(explanation, cause, effect, now)
-        for explanation in explanations_for(cause.finding.detector, effect.finding.detector)
+        _applies(explanation, cause, effect, now) for explanation in explanations
     )
 
 

@@ -110,6 +110,7 @@ def scraped_since_etcd_failure(window: Window, endpoint: str) -> float:
     return seconds_since_etcd_failure(window, endpoint) - APISERVER_SCRAPE_INTERVAL_SECONDS
 
 
+@cached_per_window
 def scraped_since_election(window: Window) -> float:
     """Return the longest span of metrics that has no scrape from before the last new leader."""
     changes = leader_changes(window, APISERVER_LOOKBACK_SECONDS + 2 * PERSISTENT_FAULT_SECONDS)

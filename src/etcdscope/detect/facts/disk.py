@@ -35,6 +35,7 @@ class DiskDoubt(Enum):
     DEFRAGMENTING = auto()
 
 
+@cached_per_window
 def recent_quantile(
     window: Window, member: str, signal: Signal, q: float, threshold: float
 ) -> Quantile | Unknown:

@@ -2,12 +2,13 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 
 from etcdscope.detect.facts.leader import leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.persisted import IdentityChange
 from etcdscope.model.signal import CLUSTER_ID, MEMBER_LIST, PROGRESS_MATCH
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Member lists are read every 5 s: three in a row must agree.
 STABLE_LIST_SECONDS = 11.0
@@ -78,6 +79,7 @@ def is_new(window: Window, member: str) -> bool:
     return any(all(m.id != member for m in members) for members in lists)
 
 
+@cached_per_window
 def stable_member_list(window: Window, member: str) -> frozenset[tuple[str, bool]] | None:
     """Return the ids and learner flags that a member has listed in three polls; None if they vary.
 
@@ -86,7 +88,8 @@ def stable_member_list(window: Window, member: str) -> frozenset[tuple[str, bool
     """
     points = window.points(member, MEMBER_LIST, over=STABLE_LIST_SECONDS + 10.0)
     lists = [(p.at, p.value.members) for p in points if isinstance(p.value, MemberList)]
-    distinct = {frozenset((m.id, m.is_learner) for m in members) for _, members in lists}
+    changes = groupby(members for _, members in lists)
+    distinct = {frozenset((m.id, m.is_learner) for m in members) for members, _ in changes}
     if len(distinct) != 1 or lists[-1][0] - lists[0][0] < STABLE_LIST_SECONDS - 2.0:
         return None
     return distinct.pop() if lists[-1][0] > window.now - STABLE_LIST_SECONDS else None

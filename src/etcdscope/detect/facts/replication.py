@@ -1,5 +1,6 @@
 """The replication lag of followers: the leader's last index and each follower's match index."""
 
+from bisect import bisect_right
 from itertools import pairwise
 from statistics import median
 
@@ -185,13 +186,10 @@ def apply_gaps(window: Window, member: str, over: float) -> list[float]:
 
 def has_applied(window: Window, member: str, at: float, earlier: float) -> bool | None:
     """Return whether by ``at`` the member had applied all commits older than ``earlier`` s."""
-    applied = [s.value for s in window.samples(member, APPLIED_INDEX) if s.at <= at]
-    committed = [
-        s.value
-        for m in window.members
-        for s in window.samples(m.id, COMMITTED_INDEX)
-        if s.at < at - earlier
-    ]
+    own = window.columns(member, APPLIED_INDEX)
+    applied = own.numbers(bisect_right(own.times, at))
+    commits = (window.columns(m.id, COMMITTED_INDEX) for m in window.members)
+    committed = [max(old) for one in commits if (old := one.numbers(one.first_from(at - earlier)))]
     return applied[-1] >= max(committed) if applied and committed else None
 
 

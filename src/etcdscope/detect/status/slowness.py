@@ -1,6 +1,7 @@
 """Decides whether the clients of a member wait long, whatever the cause and whoever's fault."""
 
 from collections.abc import Collection, Mapping
+from itertools import chain
 from statistics import median
 from typing import Final
 
@@ -74,10 +75,11 @@ def _slow_writes(window: Window, member: str, working: Collection[str]) -> Slown
 def _latest_fsyncs(window: Window, member: str) -> HistogramGrowth | None:
     """Return the last step between two scrapes in which the member has written."""
     measured = Measurements(window, member)
-    steps = measured.histogram_steps(WAL_FSYNC, over=IDLE_SECONDS + measured.scrape_interval)
-    written = (step for step in reversed(steps) if step.samples.count > 0)
-    latest = next(written, None)
-    return latest if latest and steps[-1].end - latest.end <= IDLE_SECONDS else None
+    steps = measured.histogram_steps_back(WAL_FSYNC, over=IDLE_SECONDS + measured.scrape_interval)
+    if (newest := next(steps, None)) is None:
+        return None
+    latest = next((step for step in chain([newest], steps) if step.samples.count > 0), None)
+    return latest if latest and newest.end - latest.end <= IDLE_SECONDS else None
 
 
 def _mean(step: HistogramGrowth | None) -> float:

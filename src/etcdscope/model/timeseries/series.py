@@ -76,6 +76,12 @@ class Columns(Sequence[Point]):
         """Return the index of the first point at that time or later."""
         return bisect_left(self.times, time)
 
+    def numbers(self, end: int) -> Sequence[float]:
+        """Return the numeric values before that index."""
+        if isinstance(self.values, array):
+            return self.values[:end]
+        return [value for value in self.values[:end] if isinstance(value, (int, float))]
+
     def values_at(self, time: float) -> Values:
         """Return the values of the points that have exactly this time."""
         return self.values[bisect_left(self.times, time) : bisect_right(self.times, time)]
