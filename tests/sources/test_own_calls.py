@@ -8,6 +8,7 @@ from etcdscope.model.reading import Observation
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
     GRPC_ERRORS,
+    GRPC_ERRORS,
     GRPC_HANDLED,
     GRPC_STARTED,
     SLOW_WATCHERS,
@@ -39,6 +40,25 @@ def test_own_calls_and_their_bytes_are_subtracted(signal, key, scraped, own, cli
         counts.started[f"/{RANGE}"] = counts.received_bytes[f"/{RANGE}"] = ours
         counts.out_of_range[f"/{RANGE}"] = ours
         totals.append(calls.apply([Observation(signal, total, key)])[0].value)
+
+    assert totals == clients
+
+
+@pytest.mark.parametrize(
+    ("failed", "clients"),
+    [
+        pytest.param([0, 0, 1, 1], [0, 0, 0, 0], id="our call has timed out"),
+        pytest.param([0, 0, 0, 0], [0, 0, 1, 1], id="our call succeeds"),
+    ],
+)
+def test_an_error_is_no_clients_while_it_may_be_that_of_our_pending_call(failed, clients):
+    counts = CallCounts()
+    calls, totals = OwnCallFilter(counts), []
+
+    for total, pending, ours in zip([5, 6, 6, 6], [0, 1, 0, 0], failed, strict=True):
+        counts.pending[f"/{RANGE}"], counts.failed[f"/{RANGE}"] = pending, ours
+        error = Observation(GRPC_ERRORS, total, f"{RANGE}/DeadlineExceeded")
+        totals.append(calls.apply([error])[0].value)
 
     assert totals == clients
 

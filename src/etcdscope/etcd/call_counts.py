@@ -11,6 +11,7 @@ class CallCounts(Struct, frozen=True, weakref=True):
 
     started: Counter[str] = field(default_factory=Counter)
     failed: Counter[str] = field(default_factory=Counter)
+    pending: Counter[str] = field(default_factory=Counter)
     out_of_range: Counter[str] = field(default_factory=Counter)
     received_bytes: Counter[str] = field(default_factory=Counter)
     # The watches from old revisions that were "opened" and "closed". etcd counts them as slow.

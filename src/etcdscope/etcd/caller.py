@@ -400,6 +400,7 @@ class Caller:
     def _counted(self, rpc: Method) -> Iterator[None]:
         """Count each attempt, as etcd does. A call whose deadline etcd enforces is sent twice."""
         self.counts.started[rpc.path] += 1
+        self.counts.pending[rpc.path] += 1
         try:
             yield
         except EtcdError as error:
@@ -410,6 +411,8 @@ class Caller:
         except asyncio.CancelledError:  # as by a probe's timeout; etcd counts that as an error
             self.counts.failed[rpc.path] += 1
             raise
+        finally:
+            self.counts.pending[rpc.path] -= 1
 
     @asynccontextmanager
     async def _timeout(self, deadline: float) -> AsyncIterator[None]:

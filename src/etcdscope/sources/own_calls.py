@@ -20,10 +20,13 @@ class _ClientCounter:
 
     They count from the first scrape on. If they began at etcd's totals, which include the calls of
     the previous run, a restart of the agent would look like a burst of requests.
+
+    ``pending``: our calls that have not ended for us. etcd may already have counted them as failed,
+    since a late agent learns of a timeout after etcd has enforced it.
     """
 
-    def __init__(self, own: Counter[str]) -> None:
-        self._own = own
+    def __init__(self, own: Counter[str], pending: Counter[str] | None = None) -> None:
+        self._own, self._pending = own, Counter[str]() if pending is None else pending
         self._own_before: Counter[str] = Counter()
         self._in_flight: Counter[str] = Counter()  # ours, but not yet in the last scrape
         self._scraped: Mapping[str, float] | None = None
@@ -35,7 +38,7 @@ class _ClientCounter:
         if any(scraped.get(key, 0.0) < value for key, value in before.items()):  # etcd restarted
             before, self._totals = {}, {}
         new = self._own - self._own_before
-        unmatched = new + self._in_flight
+        unmatched, pending, judged = new + self._in_flight, self._pending.copy(), dict(scraped)
         # We do not learn which code etcd records for a call that times out. Our errors are few,
         # so they are taken from a method's rarest codes first.
         increases = sorted((value - before.get(key, 0.0), key) for key, value in scraped.items())
@@ -43,9 +46,12 @@ class _ClientCounter:
             path = "/" + "/".join(key.split("/")[:2])
             ours = min(unmatched[path], int(increase))
             unmatched[path] -= ours
-            self._totals[key] = self._totals.get(key, 0.0) + increase - ours
+            undecided = min(pending[path], int(increase) - ours)  # the next scrape has them again
+            pending[path] -= undecided
+            judged[key] -= undecided
+            self._totals[key] = self._totals.get(key, 0.0) + increase - ours - undecided
         self._in_flight = unmatched & new  # an older call has never arrived
-        self._scraped, self._own_before = scraped, self._own.copy()
+        self._scraped, self._own_before = judged, self._own.copy()
         return self._totals
 
 
@@ -92,7 +98,7 @@ class OwnCallFilter:
     def __init__(self, own: CallCounts) -> None:
         self._counters: dict[Signal, _ClientCounter | _ClientTotal | _ClientWatchers] = {
             GRPC_STARTED: _ClientCounter(own.started),
-            GRPC_ERRORS: _ClientCounter(own.failed),
+            GRPC_ERRORS: _ClientCounter(own.failed, own.pending),
             CLIENT_SENT_BYTES: _ClientTotal(own.received_bytes),
             GRPC_HANDLED: _ClientTotal(own.out_of_range, "OutOfRange"),
             SLOW_WATCHERS: _ClientWatchers(own.history_watches),
