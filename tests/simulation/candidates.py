@@ -34,6 +34,8 @@ _CANDIDATES = (
     Candidates(_is_scraped, "whether it was stopped or has crashed", (Kind.STOPPED,)),
     Candidates(_is_scraped, "etcd was stopped or has failed", (Kind.STOPPED,)),
     Candidates(_is_scraped, "it has restarted meanwhile", (Kind.CRASHED,)),
+    # A counter shows only that a member has lost its leader between two scrapes.
+    Candidates(_is_scraped, "do not show which of its links fail", (*_CUT, Kind.LOSSY_LINK)),
     # The exit code does not say who has sent SIGKILL.
     Candidates(lambda _: True, "by another process, or by the kubelet", (Kind.CRASHED,)),
     # The only member that can be asked shows only that nothing arrives from another.

@@ -56,7 +56,7 @@ STOPPED = re.compile(
     rf" for {_LENGTH}"
 )
 ERRORS = re.compile(r"\d+ % of the [\w -]+ failed for")
-SLOW = re.compile(r"typically (took|taken)|slow to save changes")
+SLOW = re.compile(r"typically (took|taken)|(is|was) slow to save changes")
 LOST = re.compile(r"(scheduler|controller manager)(?= (?:and the controller manager )?lost)")
 UNAFFECTED = re.compile(r"not affected|unaffected")
 CANNOT_SAVE = re.compile(r"(etcd|Kubernetes) cannot save changes")

@@ -27,6 +27,7 @@ from etcdscope.detect.facts.scrapes import (
 )
 from etcdscope.detect.facts.shutdown import process_restarts
 from etcdscope.detect.families.consensus.forced import RESTART_EFFECTS_SECONDS
+from etcdscope.detect.scrapes.elections import FLAP_LOOKBACK_SECONDS, counted_elections
 from etcdscope.detect.scrapes.evidence import failed_scrape
 from etcdscope.detect.status.voters import quorum_loss_summary, voters
 from etcdscope.model.cluster import MemberList
@@ -62,8 +63,6 @@ from etcdscope.model.timeseries.hourly import DAY_SECONDS, WEEK_DAYS
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
 
-# The period over which leader changes are counted. A rolling restart causes three of them.
-FLAP_LOOKBACK_SECONDS = 300.0
 # These identify the members and show the vital signs.
 _ESSENTIAL = (
     HAS_LEADER,
@@ -229,24 +228,19 @@ def leader_changed(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def leader_flapping(window: Window, limits: Limits) -> Iterator[Finding]:
-    changes = {
-        m.id: Measurements(window, m.id).increase(LEADER_CHANGES, over=FLAP_LOOKBACK_SECONDS)
-        for m in window.members
-    }
-    max_changes = max((count for count in changes.values() if count), default=0.0)
+    elections, member = counted_elections(window)
     restarted = sum(process_restarts(window, m.id, FLAP_LOOKBACK_SECONDS) for m in window.members)
     recent = any(
         Measurements(window, m.id).increase(LEADER_CHANGES, over=2 * window.interval)
         for m in window.members
     )
-    if not recent or not (severity := limits.severity_for(max_changes - restarted)):
+    if not recent or not (severity := limits.severity_for(elections - restarted)):
         return
-    member = max(changes, key=lambda m: changes[m] or 0.0)
     yield Finding(
         CLUSTER,
         severity,
-        f"Leader changed {max_changes:.0f} times in {duration(FLAP_LOOKBACK_SECONDS)}",
-        (window.evidence(member, LEADER_CHANGES, max_changes, limit=limits["warning"]),),
+        f"Leader changed {elections:.0f} times in {duration(FLAP_LOOKBACK_SECONDS)}",
+        (window.evidence(member, LEADER_CHANGES, elections, limit=limits["warning"]),),
         confidence=0.8,
     )
 

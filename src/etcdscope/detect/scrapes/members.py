@@ -18,6 +18,7 @@ from etcdscope.detect.facts.scrapes import (
 )
 from etcdscope.detect.facts.shutdown import process_restarts
 from etcdscope.detect.families.members.member import HOST_SILENT, still_frozen
+from etcdscope.detect.scrapes.elections import FLAP_LOOKBACK_SECONDS, returns_to_leader
 from etcdscope.detect.scrapes.evidence import failed_scrape, peer_links
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.scraped import needs_leader_metrics
@@ -36,6 +37,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     DISCONNECTED_PEERS,
     HAS_LEADER,
+    LEADER_CHANGES,
     PEER_RECEIVED_BYTES,
     PROCESS_START,
     RAFT_LEAD,
@@ -45,6 +47,8 @@ from etcdscope.model.status import Condition, Indication
 from etcdscope.model.text.formatting import duration
 from etcdscope.model.timeseries.window import Window
 
+# A member that has found its leader again so often is cut off intermittently.
+MIN_RETURNS = 3
 # A restart and its effects count as planned work for this long.
 PLANNED_RESTART_SECONDS = 90.0
 # In a rolling restart, a member may miss its scrapes for this long, and may miss two in any case.
@@ -143,7 +147,10 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
 def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     leader_id = leader(window)
     for member in window.voters:
-        if not _is_isolated(window, member.id) or _misses_only_the_leader(window, member.id):
+        if not _is_isolated(window, member.id):
+            yield from _cut_off_between_scrapes(window, member.id)
+            continue
+        if _misses_only_the_leader(window, member.id):
             continue
         name = window.label(leader_id)
         is_counted = bool(window.keys(member.id, PEER_RECEIVED_BYTES))
@@ -160,6 +167,22 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.8,
             alternatives=(Alternative("link-one-way", 0.15, "perhaps one direction still works"),),
             variant="" if hears_nobody else UNCONFIRMED,
+        )
+
+
+def _cut_off_between_scrapes(window: Window, member: str) -> Iterator[Finding]:
+    if (returns := returns_to_leader(window, member)) >= MIN_RETURNS:
+        yield Finding(
+            Subject.member(member),
+            Severity.WARNING,
+            f"{window.label(member)} lost its leader {returns:.0f} times in"
+            f" {duration(FLAP_LOOKBACK_SECONDS)}, while a quorum kept it; metrics do not show which"
+            " of its links fail",
+            (window.evidence(member, LEADER_CHANGES, returns, says="more than a quorum counted"),),
+            ruled_out=(RuledOut("leader-flapping", "a quorum has counted no such elections"),),
+            confidence=0.7,
+            alternatives=(Alternative("link-one-way", 0.25, "one link may fail"),),
+            variant="intermittent",
         )
 
 

@@ -30,6 +30,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "member-frozen/or-slow": (Effect.FEWER_MEMBERS, "{subject} is frozen or very slow"),
     "member-frozen/unproven": (Effect.FEWER_MEMBERS, "{subject} does not answer"),
     "member-isolated": (Effect.FEWER_MEMBERS, "{subject} is cut off from the others"),
+    "member-isolated/intermittent": (Effect.FEWER_MEMBERS, "{subject} is often without a leader"),
     "member-isolated/unconfirmed": (Effect.FEWER_MEMBERS, "{subject} is cut off from the leader"),
     "member-unreachable": (Effect.UNNOTICED, "{subject} does not answer the monitor"),
     "member-restarting": (Effect.MAY_LOSE_MEMBER, "{subject} is restarting again and again"),
