@@ -38,12 +38,15 @@ _FACT_MAX_AGE_SECONDS: Final = 120.0
 
 def of_controllers(window: Window, record: ServiceRecord) -> Iterator[Disruption]:
     """``record``: it already has the present disruptions of the API servers."""
+    for lease in controller_leases(window) if record.disruptions else ():
+        read_at = window.columns(KUBERNETES, KUBE_CONTROLLERS).newest.at
+        yield from _of_controller(window, record, lease, read_at)
+
+
+def controller_leases(window: Window) -> list[ControllerLease]:
     point = window.last(KUBERNETES, KUBE_CONTROLLERS, within=_FACT_MAX_AGE_SECONDS)
-    if not (record.disruptions and point and isinstance(point.value, tuple)):
-        return
-    for lease in point.value:
-        if isinstance(lease, ControllerLease):
-            yield from _of_controller(window, record, lease, point.at)
+    leases = point.value if point and isinstance(point.value, tuple) else ()
+    return [lease for lease in leases if isinstance(lease, ControllerLease)]
 
 
 def _of_controller(

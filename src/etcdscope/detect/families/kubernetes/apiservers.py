@@ -34,6 +34,8 @@ from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.total_silence import outage_undecided_until
 from etcdscope.detect.inquiry import DIAGNOSIS_SECONDS, Inquiry
 from etcdscope.detect.observed import observed
+from etcdscope.detect.service.apiservers import DOWN
+from etcdscope.detect.service.controllers import controller_leases
 from etcdscope.detect.traits import Trait
 from etcdscope.model.disruption import Witness
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -139,7 +141,8 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  API server /readyz.
     Means:   If the etcd check fails, the API server cannot use etcd; this is reported early. If
              its members are healthy, the path to them or its certificates are at fault.
-             Otherwise the API server starts, stops, or waits for something of its own.
+             Otherwise the API server starts, stops, or waits for something of its own. It is
+             reported at once if it runs, and has stopped the writes of a leading controller.
     Not:     a restart, which may take two minutes, or 45 s for the only API server. In the first
              two minutes of a new node it is only a note, while another API server is ready. If an
              API server refuses the request, or has never answered at its own address while
@@ -170,10 +173,12 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
         etcd_timeout = 0.0 if none_ready else limits["etcd"]
         threshold = min(etcd_timeout, timeout) if etcd_failed else timeout
         name = apiserver_name(window, endpoint)
-        if elapsed_seconds < threshold:
-            continue
         healthy = healthy_members_out_of_use(window, endpoint) if etcd_failed else ()
         may_be_etcd = etcd_failed and not healthy
+        if elapsed_seconds < threshold:
+            if may_be_etcd or not _ends_controllers(window, name):
+                continue
+            threshold = 0.0
         refuses = window.targets[SourceName.APISERVER, endpoint].failure is Failure.REFUSED
         severity, remark = _severity_of_unready(window, name, len(endpoints), none_ready=none_ready)
         if fails_only_overrides(health(window, endpoint)):
@@ -192,6 +197,16 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
             variant=_ETCD_IS_HEALTHY if healthy else _NOT_RUNNING if refuses else "",
             depends_on=() if may_be_etcd else apiserver_depends_on(window, endpoint),
         )
+
+
+def _ends_controllers(window: Window, node: str) -> bool:
+    """Return whether an API server runs, but has stopped the writes of a controller beside it."""
+    stops = (one for one in window.persisted.record.ongoing if one.witness is Witness.READINESS)
+    began = min((one.began for one in stops if one.name == node and one.reason != DOWN), default=0)
+    return bool(began) and any(
+        lease.node == node or (lease.former_node == node and lease.taken > began)
+        for lease in controller_leases(window)
+    )
 
 
 def _severity_of_unready(
