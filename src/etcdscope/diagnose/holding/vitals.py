@@ -4,6 +4,7 @@ These faults are diagnosed from what the responding members see. When those fail
 find nothing, which does not mean that the fault is over.
 """
 
+from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
@@ -14,6 +15,7 @@ from etcdscope.detect.families.database.data import alarm_corrupt
 from etcdscope.detect.families.database.space import quota_exhausted
 from etcdscope.detect.families.members.member import frozen_summary, member_frozen
 from etcdscope.detect.status.members import status, statuses
+from etcdscope.detect.status.service import READ_LOOKBACK_SECONDS
 from etcdscope.detect.status.vitals import vital_signs
 from etcdscope.diagnose.causes import (
     ABSENT,
@@ -31,7 +33,7 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.signal import ALARMS, DB_BYTES, LINEARIZABLE_OK, QUOTA_BYTES, RAFT_COMMIT
-from etcdscope.model.status import Condition
+from etcdscope.model.status import Condition, Service
 
 _MISSING = ABSENT | UNREACHABLE
 _OUTAGES = (quorum_lost.id, cluster_unreachable.id)
@@ -75,18 +77,19 @@ def outage_continues(case: Undetected) -> Held | None:
 
 
 def reads_still_fail(case: Undetected) -> Held | None:
-    """Reads through a running member were slow, and none has succeeded since."""
-    window, member = case.window, case.incident.subject.name
-    if case.incident.cause != read_index_slow.id or not _needs_proof(case):
+    """Reads through a running member were slow, and it has not been seen to serve well since."""
+    window, member, cause = case.window, case.incident.subject.name, case.incident.cause
+    one = status(window, member)
+    if cause not in (read_index_slow.id, NOT_SERVED) or not (one.responds and _needs_proof(case)):
         return None
-    if any(explanations_for(finding.detector, read_index_slow.id) for finding in case.findings):
+    causes = (finding.detector for finding in case.findings if finding.detector != NOT_SERVED)
+    if any(explanations_for(other, read_index_slow.id) for other in causes):
         return None
-    succeeded = window.number(member, LINEARIZABLE_OK) == 1
-    return (
-        None
-        if succeeded or not status(window, member).responds
-        else Held("none has succeeded since")
-    )
+    if cause == read_index_slow.id and window.number(member, LINEARIZABLE_OK) != 1:
+        return Held("none has succeeded since")
+    was_impaired = window.now - one.impaired_at <= READ_LOOKBACK_SECONDS
+    in_doubt = one.service is Service.UNKNOWN and was_impaired
+    return Held() if one.service is Service.BADLY or in_doubt else None
 
 
 def member_still_fails(case: Undetected) -> Held | None:

@@ -9,6 +9,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from etcdscope.detect.families.agent.monitor import monitor_starved
+from etcdscope.diagnose.causes import SYMPTOMS
 from etcdscope.diagnose.description import describe_incident
 from etcdscope.diagnose.lifecycle.flapping import initial_hold_seconds, wait_seconds
 from etcdscope.diagnose.lifecycle.rules import RuleInputs
@@ -17,11 +19,14 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.diagnose.lifecycle.wording import with_extent, with_failing_requests
 from etcdscope.diagnose.tracks import Group, Track, explains, is_due
 from etcdscope.model.decision import Action, Decision
+from etcdscope.model.disruption import Harm
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
 
 # etcd counts a hung write as failed after 7 s, and the finding then lasts another 3 s.
 WRITE_TIMEOUT_SECONDS: Final = 10.0
+# A late agent asks each member again within this time. No message is due any sooner.
+LATE_SECONDS: Final = 5.0
 
 
 class Candidate(Struct, frozen=True):
@@ -72,13 +77,29 @@ def already_reported(candidate: Candidate) -> Decision | None:
     return None
 
 
+def agent_is_late(candidate: Candidate) -> Decision | None:
+    """An agent that lacks CPU polls less often, and needs longer to see why a member fails."""
+    root, inputs = candidate.group.root, candidate.inputs
+    cause = root.finding.detector
+    if cause not in SYMPTOMS or root.seconds >= inputs.detector(cause).opens_after + LATE_SECONDS:
+        return None
+    is_late = any(
+        key[0] == monitor_starved.id and track.present(inputs.now)
+        for key, track in inputs.tracks.items()
+    )
+    of_members = (one for one in inputs.context.record.ongoing if one.affected.kind == "member")
+    if is_late and any(one.blocks_writes or one.harm is Harm.UNOBSERVED for one in of_members):
+        return Decision(Action.WAIT, "it is a symptom, and a late agent may yet find its cause")
+    return None
+
+
 def new_problem(_: Candidate) -> Decision:
     return Decision(Action.OPEN, "no other finding explains it, and it joins no open incident")
 
 
 # In each list the first rule that applies decides. Between the two come the rules of joining.py.
 BEFORE_JOINING: Final = (cause_is_over, too_brief, possible_deeper_cause, confirmed)
-AFTER_JOINING: Final = (no_longer_found, already_reported, new_problem)
+AFTER_JOINING: Final = (no_longer_found, already_reported, agent_is_late, new_problem)
 
 
 def _was_reported(track: Track, inputs: RuleInputs) -> bool:
