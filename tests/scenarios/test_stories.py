@@ -94,3 +94,31 @@ def test_an_election_does_not_end_the_incident_of_a_slow_api_server():
 
     slow = [e for e in run.events if e.incident and e.incident.cause == "apiserver-etcd-slow"]
     assert [(e.kind, e.incident.severity) for e in slow] == [(EventKind.OPENED, Severity.CRITICAL)]
+
+
+def test_an_incident_does_not_quote_the_failure_of_another_member():
+    run = run_scenario(
+        parse("""cluster m1 m2 m3 leader=m1 writes=50/s
+        kubernetes
+        5s  m2 killed
+        10s  m3 fsync=300ms
+        18s  end""")
+    )
+
+    impacts = {e.incident.cause: e.incident.impact for e in run.events if e.incident}
+    assert "m2 has served no request" in impacts["member-down"]
+    assert "m2" not in impacts["wal-fsync-slow"]
+    assert "cp-2" not in impacts["wal-fsync-slow"]
+
+
+@pytest.mark.parametrize("fault", ["frozen", "fsync=1h raft_applied=1254"])
+def test_a_hang_is_not_timed_from_the_restart_of_the_agent(fault):
+    run = run_scenario(
+        parse(f"""cluster m1 m2 m3 leader=m1 writes=50/s
+        5.1s  m2 {fault}
+        40s  agent restarts down=5s
+        70s  end""")
+    )
+
+    ((_, message),) = run.chat
+    assert " for at least " in message.about.summary

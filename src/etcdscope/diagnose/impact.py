@@ -1,10 +1,10 @@
 """Gives an incident its part of the service record: its outage, its impact and its effect."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Final
 
-from etcdscope.diagnose.causes import HARM_CLIENTS
+from etcdscope.diagnose.causes import HARM_CLIENTS, NETWORK
 from etcdscope.diagnose.risks import Redundancy
 from etcdscope.diagnose.titles.wording import is_about_service, with_present_effect
 from etcdscope.model.disruption import Disruption, Harm, ServiceRecord
@@ -13,10 +13,22 @@ from etcdscope.model.impact import separate_outages
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import follows_an_outage
 from etcdscope.model.records import replace
+from etcdscope.model.status import Condition
 from etcdscope.model.text.impact import controller_names, impact_text
 
 # The first sign of a fault may come this long after a disruption that it caused has ended.
 DETECTION_SECONDS: Final = 3.0
+# No fault of another member puts a member into one of these conditions.
+_OWN_REASONS: Final = frozenset(
+    {
+        Condition.DOWN,
+        Condition.FROZEN,
+        Condition.STALLED,
+        Condition.DRAINING,
+        Condition.STOPPED,
+        Condition.STARTING,
+    }
+)
 
 
 def can_harm_clients(incident: Incident) -> bool:
@@ -40,12 +52,17 @@ def record_needed_since(incidents: Iterable[Incident]) -> float:
 def with_impact(
     incident: Incident, record: ServiceRecord, redundancy: Redundancy, *, beside_critical: bool
 ) -> Incident:
-    """Return the incident with what clients have got since it began, whatever caused that.
+    """Return the incident with what clients have got since it began.
 
     ``beside_critical``: some incident of the cluster is critical.
     """
     during = record.during(incident.since - DETECTION_SECONDS)
-    disruptions = tuple(one for one in during if _is_worth_keeping(one, redundancy))
+    foreign = _of_other_faults(incident, during)
+    # An agent that was restarted during an outage has no list of the members.
+    sees_etcd = bool(redundancy.voters) or any(one.affected.kind == "member" for one in during)
+    disruptions = tuple(
+        one for one in during if one not in foreign and _is_worth_keeping(one, sees_etcd=sees_etcd)
+    )
     incident = replace(
         incident,
         disruptions=disruptions,
@@ -65,9 +82,32 @@ def awaited_controllers(incident: Incident) -> str:
     return ""
 
 
-def _is_worth_keeping(one: Disruption, redundancy: Redundancy) -> bool:
+def _of_other_faults(incident: Incident, during: Sequence[Disruption]) -> list[Disruption]:
+    """Return the failures of other members that have their own reason, and of their API servers."""
+    subject = incident.subject
+    if subject.kind not in ("member", "link") or incident.outage_began_at:
+        return []
+    spreads = incident.cause in NETWORK
+    stops = [one for one in during if one.blocks_writes and one.affected.kind == "member"]
+    foreign = [
+        one
+        for one in stops
+        if one.reason in _OWN_REASONS or (one.reason == Condition.ISOLATED and not spreads)
+        if not subject.touches(one.affected.name)
+        if one.affected.name not in incident.failed_together
+    ]
+
+    def is_foreign(server: Disruption) -> bool:
+        alike = [one for one in stops if abs(one.began - server.began) <= DETECTION_SECONDS]
+        return bool(alike) and all(one in foreign for one in alike)
+
+    servers = (one for one in during if one.blocks_writes and one.affected.kind == "apiserver")
+    return [*foreign, *filter(is_foreign, servers)]
+
+
+def _is_worth_keeping(one: Disruption, *, sees_etcd: bool) -> bool:
     if one.harm is Harm.UNOBSERVED:  # a managed control plane shows no etcd at any time
-        return one.affected == CLUSTER and one.is_notable and bool(redundancy.voters)
+        return one.affected == CLUSTER and one.is_notable and sees_etcd
     return one.ongoing or one.is_notable
 
 

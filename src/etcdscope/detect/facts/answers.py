@@ -137,6 +137,8 @@ def failures(window: Window) -> tuple[Failures, ...]:
     """Return the kinds of requests that are failing, also if that has only just begun."""
     learners = {member.id for member in window.members if member.is_learner}
     members = [member for member in scraped_members(window) if member not in learners]
+    # The last counts of a member that has stopped responding say nothing of the present.
+    members = [member for member in members if responds(window, member)] or members
     found = [
         _run(window, requests, [_call_steps(window, member, requests) for member in members])
         for requests in METHODS

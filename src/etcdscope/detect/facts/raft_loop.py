@@ -54,6 +54,7 @@ class BlockedRaftLoop(Struct, frozen=True):
     waiting: float  # entries that are in memory but not yet written
     raft_leader: str  # raft's leader, if Maintenance.Status still reports a different one
     was_leader: bool  # whether Maintenance.Status reports this member as leader
+    may_be_older: bool = False  # no poll has seen the loop work, as after a restart of the agent
 
 
 @cached_per_window
@@ -86,7 +87,8 @@ def blocked_raft_loop(
     if _has_other_explanation(window, member, since):
         return None
     was_leader = window.string(member, LEADER, within=60.0) == member
-    return BlockedRaftLoop(since, applied, waiting, raft_leader, was_leader)
+    may_be_older = points[0].value == applied and since == unchanged[0].at
+    return BlockedRaftLoop(since, applied, waiting, raft_leader, was_leader, may_be_older)
 
 
 def _commits(window: Window, member: str, beyond: float) -> Sequence[Sample]:

@@ -5,21 +5,27 @@ from functools import partial
 from math import inf
 from typing import Final
 
+from etcdscope.detect.facts.liveness import PortState
+from etcdscope.detect.facts.sources import fails_handshake
+from etcdscope.detect.facts.total_silence import UNREACHABLE_AFTER_SECONDS, silent_from_the_start
 from etcdscope.detect.status.cluster import outage_since
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.service import WAITING_SECONDS
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER, Subject
+from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
     DB_BYTES,
     LINEARIZABLE_OK,
+    PORT_STATE,
     PROPOSALS_PENDING,
     QUOTA_BYTES,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
@@ -154,6 +160,9 @@ def _still_undecided(window: Window, record: ServiceRecord, affected: Subject) -
     """Return a failure unchanged for as long as nothing has shown its end."""
     failures = (d for d in record.ongoing if d.series == (affected, Requests.ALL, Witness.STATUS))
     failure = next(failures, None)
+    concerned = (m.id for m in window.voters if affected in (CLUSTER, Subject.member(m.id)))
+    if failure and any(fails_handshake(window, member) for member in concerned):
+        return None  # it runs again, and no poll will show whether it serves
     patience = UNDECIDED_SECONDS + 2 * window.interval
     return failure if failure and window.now - failure.until < patience else None
 
@@ -169,7 +178,33 @@ def _lacks_voters(window: Window) -> bool:
     return running < window.quorum
 
 
+def _silent_since_restart(window: Window, record: ServiceRecord) -> Disruption | None:
+    """No member gives its list, but the hosts of the known ones show that too few of them work."""
+    since = silent_from_the_start(window)
+    if since is None or window.now - since < UNREACHABLE_AFTER_SECONDS:
+        return None
+    failed = {
+        known.id
+        for (source, url), poll in window.targets.items()
+        if source is SourceName.STATUS and (known := window.persisted.at(url))
+        if not window.through_pod(url) and _host_answers(window, poll)
+    }
+    if not failed or 2 * len(failed) < len(window.persisted.members):
+        return None
+    series = CLUSTER, Requests.ALL, Witness.STATUS
+    began = next((one.began for one in record.ongoing if one.series == series), window.now)
+    return Disruption(CLUSTER, Requests.ALL, Harm.FAILING, Witness.STATUS, began, window.now)
+
+
+def _host_answers(window: Window, poll: TargetHealth) -> bool:
+    """Return whether the way to a member that does not respond is known to work."""
+    probe = window.columns(poll.member or poll.endpoint, PORT_STATE, "client").newest
+    return poll.failure is Failure.REFUSED or probe.value == PortState.OPEN.value
+
+
 def _outage(window: Window, record: ServiceRecord) -> Disruption | None:
+    if not window.members and (outage := _silent_since_restart(window, record)):
+        return outage
     if outage_since(window) == inf:
         serves = any(status(window, voter.id).completes_requests for voter in window.voters)
         return None if serves else _still_undecided(window, record, CLUSTER)

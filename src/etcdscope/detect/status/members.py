@@ -4,9 +4,10 @@ from collections.abc import Mapping
 from math import inf
 from typing import Final
 
-from etcdscope.detect.facts.leader import has_quorum
+from etcdscope.detect.facts.leader import has_quorum, leader
 from etcdscope.detect.facts.liveness import failed_by, has_never_started, responds
-from etcdscope.detect.facts.out_of_reach import is_out_of_reach
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach, peer_connections
+from etcdscope.detect.facts.sources import fails_handshake
 from etcdscope.detect.status import direct, scraped
 from etcdscope.detect.status.absence import next_absence
 from etcdscope.detect.status.machine import INDICATED, next_condition
@@ -61,6 +62,8 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
     if absence.catches_up and seen.indication is Indication.FOLLOWS:
         seen = Sighting(Indication.HAS_RETURNED)
     condition = next_condition(before.condition, seen.indication)
+    if condition in _GONE and _runs_unseen(window, member, seen):
+        condition, seen = Condition.SILENT, Sighting(Indication.NO_RESPONSE, seen.heard)
     unchanged = condition is before.condition and before.since > -inf
     return MemberStatus(
         at=window.now,
@@ -71,6 +74,19 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
         responds=is_responding,
         absence=absence,
     )
+
+
+def _runs_unseen(window: Window, member: str, seen: Sighting) -> bool:
+    """A process that takes part in a TLS handshake runs, even if the handshake fails."""
+    is_weak = seen.indication in (Indication.NO_RESPONSE, Indication.PORT_REOPENED)
+    return is_weak and seen.heard is not False and fails_handshake(window, member)
+
+
+def _may_follow_unseen(window: Window, member: str) -> bool:
+    """Nobody can poll it, and only followers have lost it. Their own link to it may be cut."""
+    if not is_out_of_reach(window, member) or leader(window) in ("", member):
+        return False
+    return leader(window) not in peer_connections(window, member).lost
 
 
 def _quorum_lost_at(window: Window, present: Mapping[str, MemberStatus]) -> float:
@@ -93,6 +109,8 @@ def _served(
     window: Window, member: str, one: MemberStatus, before: MemberStatus, quorum_lost_at: float
 ) -> ServiceSince:
     """Without a quorum, a member serves only if a later read says so. Its own take time to fail."""
+    if one.condition is Condition.DOWN and _may_follow_unseen(window, member):
+        return ServiceSince(Service.UNKNOWN)
     served = served_by(window, member, one)
     seems_back = before.service is Service.NOT_AT_ALL and served.service is Service.WELL
     is_settled = window.now - one.since > _NEW_READ_SECONDS  # else the read may be an old one

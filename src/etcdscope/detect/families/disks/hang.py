@@ -124,7 +124,8 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.CRITICAL
             if blocks_writes or len(working) < window.quorum
             else Severity.WARNING,
-            f"Disk of {window.label(member)} hangs: nothing written for {seconds:.1f} s{note}",
+            f"Disk of {window.label(member)} hangs: nothing written for"
+            f" {'at least ' * hang.may_be_older}{seconds:.1f} s{note}",
             tuple(_hang_evidence(window, member, hang, seconds, limits)),
             ruled_out=(
                 RuledOut("member-frozen", "/debug/vars still answers"),

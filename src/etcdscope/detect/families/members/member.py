@@ -381,19 +381,23 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
             if view.host_is_silent:
                 says = "it accepted connections after its last answer"
                 yield still_frozen(window, member.id, port_evidence(window, member.id, says))
-            continue
+                continue
+            # A late agent probes the port only rarely.
+            if port_state(window, member.id) is not PortState.UNKNOWN or not alone:
+                continue
         if not is_freeze_proven(window, member.id):
             yield _only_silent(window, member.id)
             continue
         slow = may_have_been_slow(window, member.id)
         state = state_evidence(window, member.id)
         may_be_slow = slow and not state
+        at_least = "" if window.last_response_at(member.id) else "at least "
         description = f"{window.labels(others)} answer{'s' if len(others) == 1 else ''}"
         yield Finding(
             Subject.member(member.id),
             loss_severity(window),
             f"{member.label} is frozen{' or very slow' if may_be_slow else ''}: its port is open,"
-            f" but etcd has not answered for {silent_seconds:.1f} s",
+            f" but etcd has not answered for {at_least}{silent_seconds:.1f} s",
             without_none(
                 Evidence(
                     "silence",
