@@ -8,7 +8,6 @@ from etcdscope.model.reading import Observation
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
     GRPC_ERRORS,
-    GRPC_ERRORS,
     GRPC_HANDLED,
     GRPC_STARTED,
     SLOW_WATCHERS,

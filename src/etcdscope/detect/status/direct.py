@@ -47,7 +47,7 @@ from etcdscope.detect.status import pods
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.signal import ACTIVE_PEERS, DISCONNECT, LINEARIZABLE_OK, PORT_STATE, RAFT_LEAD
 from etcdscope.model.source import FAST_POLL_SOURCES
-from etcdscope.model.status import Indication, Sighting
+from etcdscope.model.status import Condition, Indication, Sighting
 from etcdscope.model.timeseries.window import Window
 
 # A member learns of a new leader from its first message. If it reports no leader in two polls while
@@ -85,7 +85,9 @@ def sighting(window: Window, member: str) -> Sighting:
 def _is_back_unseen(window: Window, member: str) -> bool:
     """A process that fails the handshake runs, whatever became of the one before it."""
     has_exited = window.last_response_at(member) and refused_since(window, member)
-    return bool(has_exited) and fails_handshake(window, member)
+    before = window.statuses.get(member)
+    was_gone = before is not None and before.condition in (Condition.DOWN, Condition.FROZEN)
+    return bool(has_exited or was_gone) and fails_handshake(window, member)
 
 
 def _heard(peers: PeerReachability) -> bool | None:

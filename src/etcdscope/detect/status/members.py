@@ -7,7 +7,6 @@ from typing import Final
 from etcdscope.detect.facts.leader import has_quorum, leader
 from etcdscope.detect.facts.liveness import failed_by, has_never_started, responds
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach, peer_connections
-from etcdscope.detect.facts.sources import fails_handshake
 from etcdscope.detect.status import direct, scraped
 from etcdscope.detect.status.absence import next_absence
 from etcdscope.detect.status.machine import INDICATED, next_condition
@@ -62,8 +61,6 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
     if absence.catches_up and seen.indication is Indication.FOLLOWS:
         seen = Sighting(Indication.HAS_RETURNED)
     condition = next_condition(before.condition, seen.indication)
-    if condition in _GONE and _runs_unseen(window, member, seen):
-        condition, seen = Condition.SILENT, Sighting(Indication.NO_RESPONSE, seen.heard)
     unchanged = condition is before.condition and before.since > -inf
     return MemberStatus(
         at=window.now,
@@ -74,12 +71,6 @@ def _with_condition(window: Window, member: str, before: MemberStatus) -> Member
         responds=is_responding,
         absence=absence,
     )
-
-
-def _runs_unseen(window: Window, member: str, seen: Sighting) -> bool:
-    """A process that takes part in a TLS handshake runs, even if the handshake fails."""
-    is_weak = seen.indication in (Indication.NO_RESPONSE, Indication.PORT_REOPENED)
-    return is_weak and seen.heard is not False and fails_handshake(window, member)
 
 
 def _may_follow_unseen(window: Window, member: str) -> bool:
