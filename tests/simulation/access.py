@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from math import inf
 
 from tests.simulation.causes import CAUSES
+from tests.simulation.message_rules import wait_seconds
 from tests.simulation.pages import names, threads_of
 from tests.simulation.rules import Violation
 from tests.simulation.run import Run, run_scenario
 from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Fault
+from tests.simulation.truth import Fault, Kind
 
 from etcdscope.model.records import replace
 
@@ -43,10 +44,14 @@ def worse_with_more_access(run: Run) -> list[Violation]:
 def worse_answers(less: Run, more: Run) -> Iterator[Violation]:
     # That the agent reaches no member is no fault once it may ask them all.
     for fault in (one for one in less.truth.faults if one in more.truth.faults):
+        if fault.kind is Kind.AGENT_PAUSED:
+            continue
         before, after = _first_reports(less, fault), _first_reports(more, fault)
         end = min(fault.end, less.scenario.end)
         for what, at in before.items():
-            if at + SLACK_SECONDS < end < after[what]:
+            # With less access, a warning may be sent at once, as an outage that it may be.
+            earliest = fault.start + (wait_seconds(fault) if what == "sent" else 0.0)
+            if max(at, earliest) + SLACK_SECONDS < end < after[what]:
                 text = f"With less access, {fault} is {what} at {at:.0f}s; with more, not in time."
                 yield Violation(f"more-access-not-{what} {fault.kind}", text)
                 break

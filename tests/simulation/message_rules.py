@@ -129,12 +129,12 @@ def threads_end(run: Run) -> Violations:
             yield f"no-end {cause}", f"The chat has no end of {cause} by {due:.0f}s."
 
 
-def _wait(fault: Fault) -> float:
+def wait_seconds(fault: Fault) -> float:
     return WAIT_SECONDS.get(fault.kind, WARNING_WAIT_SECONDS)
 
 
 def _is_short(fault: Fault, now: float) -> bool:
-    return min(fault.end, now) - fault.start < SHORT_SHARE * _wait(fault)
+    return min(fault.end, now) - fault.start < SHORT_SHARE * wait_seconds(fault)
 
 
 def _has_harmed_kubernetes(run: Run, now: float) -> bool:
@@ -149,7 +149,7 @@ def _has_returned(fault: Fault, faults: Sequence[Fault]) -> bool:
 
 
 def _deadline(run: Run, fault: Fault, observable: Observable) -> float:
-    due = observable.due(fault, _wait(fault))
+    due = observable.due(fault, wait_seconds(fault))
     outages = run.truth.of(Kind.NO_QUORUM) if fault.members else []
     return due + DOWNGRADE_SECONDS * any(one.overlaps(fault.start, due) for one in outages)
 
