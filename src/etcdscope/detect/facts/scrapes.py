@@ -24,6 +24,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.status import MemberStatus
 from etcdscope.model.timeseries.measurements import Growth, Measurements, Unknown
 from etcdscope.model.timeseries.series import Point
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
@@ -308,14 +309,19 @@ def scraped_members(window: Window) -> list[str]:
     """Return the members with metrics. Without a member list, those that the scrapes name."""
     scrapes = (t for t in window.targets.values() if t.source is SourceName.METRICS)
     members = [m.id for m in window.members] or sorted({t.member or t.endpoint for t in scrapes})
-    return [m for m in members if window.fresh(m, GRPC_HANDLED) or _is_scraped_rarely(window, m)]
+    return [m for m in members if window.fresh(m, GRPC_HANDLED) or rare_scrapes_hold(window, m)]
 
 
-def _is_scraped_rarely(window: Window, member: str) -> bool:
-    """The failures in a late agent's last scrape count for as long as its successes do."""
+def rare_scrapes_hold(window: Window, member: str) -> bool:
+    """The failures in a late agent's last scrapes count for as long as their successes do.
+
+    That is not so if they may be those of an outage that has ended.
+    """
+    one, over = window.statuses.get(member, MemberStatus()), 2 * OVERLOADED_MAX_AGE_SECONDS
     return (
         may_poll_less(window)
         and responds(window, member)
+        and not one.was_leaderless(over)
         and any(
             window.last(member, GRPC_HANDLED, code, within=OVERLOADED_MAX_AGE_SECONDS)
             for code in window.keys(member, GRPC_HANDLED)
