@@ -21,9 +21,17 @@ log = logging.getLogger(__name__)
 
 # New rows before they are merged: half an hour. Merging rewrites a page for each series.
 READY: Final = 360
-MOST_SERIES: Final = 100_000
+MOST_SERIES: Final = 100_000  # of one cluster, which usually has 450
 _SLICE: Final = 256  # series per step of merging or deleting
 _MARK_DUE: Final = "INSERT OR REPLACE INTO summary_due (cluster, hour) VALUES (?, ?)"
+_COUNT_SERIES: Final = "SELECT count(*) FROM series WHERE cluster = ?"
+_FIND_SERIES: Final = (
+    "SELECT id FROM series"
+    " WHERE cluster = ? AND member = ? AND signal = ? AND key = ? AND bounds = ?"
+)
+_ADD_SERIES: Final = (
+    "INSERT INTO series (cluster, member, signal, key, bounds) VALUES (?, ?, ?, ?, ?)"
+)
 
 # A new row: numbers (ids, then values), and histograms (id, then counts and sum).
 _Row = tuple[bytes, bytes, list[tuple[int, bytes]]]
@@ -36,23 +44,31 @@ class NameTable:
 
     series: dict[tuple[int, SeriesKey], int] = field(default_factory=dict)
     words: dict[str, int] = field(default_factory=dict)
+    counts: dict[int, int] = field(default_factory=dict)  # of the series, by cluster
     refused: int = 0
 
     def forget(self) -> None:
         self.series.clear()
         self.words.clear()
+        self.counts.clear()
 
     def series_id(self, connection: apsw.Connection, cluster: int, key: SeriesKey) -> int | None:
         """Return the id of a series; insert it if necessary. None beyond ``MOST_SERIES``."""
-        known = self.series.get((cluster, key))
-        if known is None:
-            known = _series_id(connection, cluster, key)
-            if known is None:
+        if (known := self.series.get((cluster, key))) is not None:
+            return known
+        named = (cluster, key.member, key.signal, key.key, key.bounds)
+        if cluster not in self.counts:
+            self.counts[cluster] = connection.execute(_COUNT_SERIES, (cluster,)).get
+        if (known := connection.execute(_FIND_SERIES, named).get) is None:
+            if self.counts[cluster] >= MOST_SERIES:
                 if not self.refused:
                     log.warning("too many series (%d): %s is not sampled", MOST_SERIES, key)
                 self.refused += 1
                 return None
-            self.series[cluster, key] = known
+            connection.execute(_ADD_SERIES, named)
+            known = connection.last_insert_rowid()
+            self.counts[cluster] += 1
+        self.series[cluster, key] = known
         return known
 
     def word_id(self, connection: apsw.Connection, word: str) -> int:
@@ -65,19 +81,6 @@ class NameTable:
                 self.words.clear()
             self.words[word] = known
         return known
-
-
-def _series_id(connection: apsw.Connection, cluster: int, key: SeriesKey) -> int | None:
-    named = (cluster, key.member, key.signal, key.key, key.bounds)
-    where = "cluster = ? AND member = ? AND signal = ? AND key = ? AND bounds = ?"
-    known = connection.execute(f"SELECT id FROM series WHERE {where}", named).get  # noqa: S608
-    if known is None and connection.execute("SELECT count(*) FROM series").get < MOST_SERIES:
-        connection.execute(
-            "INSERT INTO series (cluster, member, signal, key, bounds) VALUES (?, ?, ?, ?, ?)",
-            named,
-        )
-        known = connection.last_insert_rowid()
-    return known  # type: ignore[no-any-return]
 
 
 def keep(connection: apsw.Connection, names: NameTable, cluster: int, slot: SampleStep) -> None:
