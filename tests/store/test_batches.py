@@ -283,3 +283,21 @@ async def test_nothing_overtakes_an_event_that_waits_for_the_history():
     await asyncio.wait(tasks)
 
     assert [isinstance(one, StillOpen) for one in pipe.received] == [False, True]
+
+
+def test_a_large_fleet_is_written_in_long_batches_although_other_writes_are_frequent(tmp_path):
+    async def story():
+        async with History.open(tmp_path) as history:
+            for _ in range(3):
+                for number in range(50):
+                    history.append(str(number), evaluation(CLOCK.now()), steady=True)
+                    history.persist("another", "key", number)
+                    await asyncio.sleep(0.3)
+            written_early = count(tmp_path, "flight_fresh")
+            await asyncio.sleep(StoreSettings().steady_flush_seconds)
+            return written_early, count(tmp_path, "flight_fresh")
+
+    early, in_the_end = in_virtual_time(story())
+
+    assert early <= 10  # until it is known to be a fleet, a write takes every cluster
+    assert in_the_end - early == 50

@@ -23,8 +23,10 @@ from etcdscope.model.incident import (
 )
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.protocols import Evaluation, StoreError, StoreHealth
+from etcdscope.model.reading import Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
+from etcdscope.model.source import SourceName
 from etcdscope.runtime.threads import Breaks
 from etcdscope.store import samples
 from etcdscope.store.archive import Archive
@@ -484,8 +486,8 @@ async def test_bug_in_the_writer_is_reported_and_counted(
 ) -> None:
     async with History.open(tmp_path) as history:
         good = _first(4)
-        broken = Evaluation(good[-1].now + 1, (None,))  # type: ignore[arg-type]
-        history._evaluations.append((C, broken, 1))
+        broken = Reading(SourceName.SELF, "", good[-1].now, observations=(None,))
+        history.append(C, Evaluation(good[-1].now + 1, (broken,)))
         await history.flush()
 
         assert history.health().lost_evaluations == 1

@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from math import inf
@@ -16,6 +15,7 @@ from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreHealth
 from etcdscope.store import ledger
 from etcdscope.store.archive import Archive
+from etcdscope.store.buffer import EvaluationBuffer
 from etcdscope.store.database import FILE, Lock
 from etcdscope.store.facts import Made
 from etcdscope.store.sampler import SLOT
@@ -52,18 +52,19 @@ class History:
         self._worker = worker
         self._settings = settings
         self._loop = asyncio.get_running_loop()
-        self._schedule = WriteSchedule(worker, writer.breaks, self._write, self._tidy, self._now)
+        self._schedule = WriteSchedule(
+            worker, writer.breaks, self._write, self._tidy, self._now, self._plan_next_write
+        )
         self._mutex = Mutex()  # protects the buffers between event loop and writer thread
-        self._evaluations: deque[tuple[str, Evaluation, int]] = deque()
+        self._evaluations = EvaluationBuffer(settings.waiting_values)
         self._batches: dict[str, Batch] = {}
-        self._values = 0
         self._memory: dict[tuple[str, str], Any] = {}
         self._records: dict[str, ServiceRecord] = {}  # as they were last passed to the writer
         self._unconfirmed: dict[str, ServiceRecord] = {}  # what no write has stored of them
         self._recalled: dict[str, Mapping[str, Any]] = {}  # of the previous run, by key
         self._evaluated_at = 0.0
         self._appended_at = self._loop.time()
-        self._written_at = -inf
+        self._written_at = self._all_written_at = -inf
         self._failing_since: float | None = None
         self._dropped = 0
         self._bug = ""
@@ -116,26 +117,34 @@ class History:
 
         ``steady``: all is well, so that the evaluation may wait for a larger batch.
         """
-        weight = 1 + sum(len(reading.observations) + 1 for reading in evaluation.readings)
+        wait = self._settings.steady_flush_seconds if steady else self._settings.flush_seconds
         with self._mutex:
-            self._evaluations.append((cluster, evaluation, weight))
-            self._values += weight
+            due = -inf if events else self._loop.time() + wait
+            self._dropped += self._evaluations.add(cluster, evaluation, due)
+            is_full = self._evaluations.is_full
             if events:
                 self._batch(cluster).events.extend(events)
-            while self._values > self._settings.waiting_values:
-                self._values -= self._evaluations.popleft()[2]
-                self._dropped += 1
         self._evaluated_at, self._appended_at = evaluation.now, self._loop.time()
         self._schedule.takes_breaks = self._writer.clusters >= _MANY_CLUSTERS
         if events:
             self._schedule.begin(hurry=True)
             self._schedule.within(SLOT)  # for the samples of its slot, which a report needs
-        elif self._values > self._settings.waiting_values // 4:  # long before any are dropped
+        elif is_full:
             self._schedule.begin()
-        elif steady:
-            self._schedule.within(self._settings.steady_flush_seconds)
         else:
-            self._schedule.within(self._settings.flush_seconds)
+            self._schedule.within(wait)
+
+    def _plan_next_write(self) -> None:
+        with self._mutex:
+            due = self._evaluations.due
+        if due < inf:
+            self._schedule.within(max(due - self._loop.time(), 0.0))
+
+    def _make_all_due(self) -> bool:
+        """Return whether any evaluation waits."""
+        with self._mutex:
+            self._evaluations.make_all_due()
+            return self._evaluations.due < inf
 
     def keep_record(self, cluster: str, record: ServiceRecord) -> None:
         """Write what is new in a cluster's service record, with the next batch of evaluations."""
@@ -180,6 +189,7 @@ class History:
 
     async def flush(self) -> None:
         """Write all buffers; errors only affect ``health()``."""
+        self._make_all_due()
         await self._schedule.flush()
 
     async def events_written(self) -> None:
@@ -189,8 +199,10 @@ class History:
     async def _catch_up(self) -> None:
         """Write what a reader would miss: the buffers, and the samples of a slot that has ended."""
         now = self._now()
-        behind = self._evaluations or self._batches or self._writer.has_ended_slot(now)
-        if behind and not 0 <= now - self._written_at < _PROMPT_SECONDS:
+        is_recent = 0 <= now - self._all_written_at < _PROMPT_SECONDS
+        if not is_recent and (
+            self._make_all_due() or self._batches or self._writer.has_ended_slot(now)
+        ):
             self._schedule.begin()
         self._schedule.hurry()
         await self._schedule.committed()
@@ -207,21 +219,22 @@ class History:
     def _write(self, now: float) -> bool:
         with self._mutex:
             batches, self._batches = self._batches, {}
-            waiting, self._evaluations = self._evaluations, deque()
-            self._values, self._written_at = 0, now
+            waiting, self._written_at = self._evaluations.take(self._loop.time()), now
+            if self._evaluations.due == inf:
+                self._all_written_at = now
             for cluster, batch in batches.items():
                 before = self._unconfirmed.get(cluster)
                 self._unconfirmed[cluster] = (
                     before.updated(batch.record) if before else batch.record
                 )
-        for cluster, evaluation, _ in waiting:
-            batches.setdefault(cluster, Batch()).evaluations.append(evaluation)
+        for cluster, evaluations in waiting.items():
+            batches.setdefault(cluster, Batch()).evaluations = evaluations
         try:
             self._writer.write(batches, now)
         except Exception as error:  # noqa: BLE001 - monitoring goes on
             self._report_bug(error)
             with self._mutex:
-                self._dropped += len(waiting)
+                self._dropped += sum(map(len, waiting.values()))
         else:
             self._bug = ""
         self._note_failure()

@@ -32,8 +32,9 @@ class _Write:
 class WriteSchedule:
     """Runs ``write`` and then ``tidy`` in the worker's thread. Neither may raise.
 
-    ``write`` gets the time of its request by ``now``, takes all that is buffered, and returns
+    ``write`` gets the time of its request by ``now``, takes what is due, and returns
     whether it succeeded. ``tidy`` gets a function that returns whether the next write is hurried.
+    ``on_end`` runs in the event loop after both.
     """
 
     def __init__(
@@ -43,9 +44,10 @@ class WriteSchedule:
         write: Callable[[float], bool],
         tidy: Callable[[Callable[[], bool]], None],
         now: Callable[[], float],
+        on_end: Callable[[], None],
     ) -> None:
         self._worker, self._breaks = worker, breaks
-        self._write, self._tidy, self._now = write, tidy, now
+        self._write, self._tidy, self._now, self._on_end = write, tidy, now, on_end
         self._loop = asyncio.get_running_loop()
         self._mutex = Mutex()
         self._queued: _Write | None = None  # it has not taken the buffers yet
@@ -113,6 +115,7 @@ class WriteSchedule:
     def _ended(self, write: _Write, succeeded: bool) -> None:
         self._unfinished.remove(write)
         write.ended.set()
+        self._on_end()
         if not succeeded:
             self.within(_RETRY_SECONDS)
 

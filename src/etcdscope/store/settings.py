@@ -22,7 +22,7 @@ class StoreSettings:
     events_seconds: float = 365 * _DAY
     pending_bytes: int = 8 * 2**20  # encoded data while writes fail: more than an hour
     pending_events: int = 10_000
-    waiting_values: int = 100_000  # observations while a write hangs: about nine minutes
+    waiting_values: int = 100_000  # observations of up to ten clusters while a write hangs
     hung_seconds: float = 10.0
     stop_seconds: float = 3.0  # timeout of the last write; the agent must stop within 5 s
     max_pages: int | None = None  # of the file; None: SQLite's own limit
