@@ -17,6 +17,8 @@ SAMPLE_INTERVAL_SECONDS = 0.1
 # Sampling slows down once the lag has stayed within the tolerance for a while. An evaluation, which
 # blocks the loop for 10 to 40 ms, is within it.
 IDLE_SAMPLE_INTERVAL_SECONDS, LAG_TOLERANCE_SECONDS, IDLE_AFTER_SECONDS = 0.25, 0.06, 10.0
+# The kernel is asked for the thread's times at most this often, and not for each poll of a fleet.
+_ASK_KERNEL_SECONDS = 0.005
 # A step of the system clock counts if it is larger than the tolerance, and has lasted this long.
 STEP_TOLERANCE_SECONDS, STEP_LASTS_SECONDS = 1.0, 20.0
 # A step back undoes a step forward if their sizes differ by no more than this share, for drift.
@@ -51,6 +53,7 @@ class SystemClock:
         self._is_late = False  # it has exceeded the tolerance, and sampling has not slowed since
         self._missed_lag, self._counted_lag = 0.0, 0.0
         self._counted_cpu: float | None = None
+        self._asked_kernel_at = -inf
 
     def now(self) -> float:
         wall, uptime = time.time(), _uptime()
@@ -108,6 +111,9 @@ class SystemClock:
 
     def _awake_seconds(self) -> float:
         """Return for how long the thread has run or waited to run since the last call, if known."""
+        if (now := time.monotonic()) - self._asked_kernel_at < _ASK_KERNEL_SECONDS:
+            return 0.0
+        self._asked_kernel_at = now
         times = cpu_time() if self._is_late else None
         before, self._counted_cpu = self._counted_cpu, sum(times) if times else None
         return sum(times) - before if times and before is not None else 0.0

@@ -13,8 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-# Young objects are collected when there are so many more of them, at least and at most.
-YOUNG: Final = 5_000, 320_000
+# Young objects are collected when there are so many more of them.
+YOUNG: Final = 20_000
 NEVER: Final = 1_000_000
 # All objects are collected after so many seconds, at least and at most.
 OFTEN, SELDOM = 5.0, 600.0
@@ -27,11 +27,16 @@ PAUSE: Final = 100
 
 def collect() -> None:
     """Collect garbage from now on; needs a running event loop."""
-    gc.freeze()  # what is there by now stays
-    gc.set_threshold(YOUNG[0], NEVER)
-    gc.callbacks.append(_adapt)
+    gc.set_threshold(YOUNG, NEVER)
     gc.enable()
     collect_all(_collect_and_release, _resident)
+    _keep_young_few()
+
+
+def _keep_young_few() -> None:
+    """Let objects grow old unsearched, or the first collection of an outage would search all."""
+    gc.freeze()
+    asyncio.get_running_loop().call_later(OFTEN, _keep_young_few)
 
 
 def _collect_and_release() -> int:
@@ -40,6 +45,7 @@ def _collect_and_release() -> int:
     glibc keeps freed pages. They would count towards the next threshold, which would then rise with
     every collection.
     """
+    gc.unfreeze()
     found = gc.collect()
     with suppress(ImportError, AttributeError, OSError):  # only glibc has malloc_trim
         import ctypes
@@ -68,11 +74,3 @@ def _resident() -> int:
         return int(Path("/proc/self/statm").read_bytes().split()[1])
     except OSError:
         return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-
-
-def _adapt(phase: str, result: dict[str, int]) -> None:
-    """Wait longer for the next collection of young objects if this one was in vain, else less."""
-    if phase == "stop" and not result["generation"]:
-        (least, most), present = YOUNG, gc.get_threshold()[0]
-        in_vain = result["collected"] < present / 10
-        gc.set_threshold(min(4 * present, most) if in_vain else max(present // 4, least), NEVER)
