@@ -237,6 +237,13 @@ def test_failing_member_is_asked_again_soon() -> None:
     assert len([e for _, e, _ in cluster.calls if e == M3]) == 1 + MAX_RETRIES
 
 
+def test_a_member_that_stays_away_causes_no_retries_in_later_rounds() -> None:
+    cluster = Cluster(fails={M3: EtcdError(Failure.REFUSED, "nobody listens")})
+    looking(cluster, 150)
+
+    assert len([e for _, e, _ in cluster.calls if e == M2]) == 3 + MAX_RETRIES
+
+
 def test_restarted_member_is_compared_soon_and_a_crash_loop_not_each_time() -> None:
     def restarts(cluster: Cluster) -> None:
         cluster.held = HashTargets(50, frozenset({1.0, 2.0, 4.0}))

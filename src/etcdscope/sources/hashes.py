@@ -18,7 +18,7 @@ from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.inputs.recurring import RecurringTime
 from etcdscope.model.cluster import Hashed
 from etcdscope.model.protocols import Clock, Schedule
-from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, Reading
 from etcdscope.model.signal import (
     AUTH_ON,
     CLUSTER_ID,
@@ -179,6 +179,7 @@ class HashesSource:
         self._round: _Round | None = None
         self._due = clock.now() + FIRST_ROUND_DELAY_SECONDS
         self._hashing_endpoint = ""
+        self._unreachable: set[str] = set()
         self._revision_unavailable = False  # since the last regularly scheduled round
 
     async def read(self, endpoint: str, at: float) -> Reading:  # noqa: ARG002 - it waits first
@@ -213,17 +214,25 @@ class HashesSource:
                 denied = error.failure in AUTH_FAILURES
                 unavailable = any(message in error.code for message in REVISION_UNAVAILABLE_ERRORS)
                 self._revision_unavailable = self._revision_unavailable or unavailable
-                if not denied and self._schedule_retry(round_) and unavailable:
+                stays_away = self._stays_away(endpoint, error, round_)
+                if not (denied or stays_away) and self._schedule_retry(round_) and unavailable:
                     continue
                 return poll.failed(error, [Observation(AUTH_ON, 1.0)] if denied else ())
             finally:
                 self._hashing_endpoint = ""
                 seconds = self._clock.now() - started_at
                 round_.slowest_seconds = max(round_.slowest_seconds, seconds)
+            self._unreachable.discard(endpoint)
             round_.hashes.add((response.compact_revision, response.hash))
             if len(round_.hashes) > 1:
                 self._schedule_retry(round_)
             return poll.result(self._parse(response, revision, seconds), response.header.member_id)
+
+    def _stays_away(self, endpoint: str, error: EtcdError, round_: _Round) -> bool:
+        """Such a member must not make the others repeat their hashes in every round."""
+        if error.failure in CONNECTION_FAILURES and round_.retries >= MAX_RETRIES:
+            self._unreachable.add(endpoint)
+        return endpoint in self._unreachable
 
     async def _read_stored(self, endpoint: str, last: LastCompaction) -> Reading:
         now, member = self._clock.now(), self._targets().members.get(endpoint)
