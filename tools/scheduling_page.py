@@ -6,11 +6,17 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from etcdscope.model.records import replace
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS, STEADY_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import (
+    FLEET_HEARTBEAT_SECONDS,
+    FLEET_SCRAPE_SECONDS,
+    STEADY_SCRAPE_SECONDS,
+    SourceName,
+)
 from etcdscope.scheduling import depth, evaluations, polls
 from etcdscope.scheduling.activity import Activity
 from etcdscope.scheduling.profile import CHECK, FEW_CLUSTERS, FLEET, FLEET_CHECK, SINGLE
 from etcdscope.scheduling.state import (
+    SETTLED_AFTER_SECONDS,
     TRANSITIONS,
     TRIAGE_SECONDS,
     ClusterPace,
@@ -54,14 +60,17 @@ TEXT = """\
 # When etcdscope polls and evaluates
 
 `make docs` generates this document from the rules in `src/etcdscope/scheduling/`.
-[The design notes](contributing/internals.md#the-canary-read) explain the canary read and the
-process budget.
+[The design notes](contributing/internals.md#the-canary-read) explain the canary read, the process
+budget, and the turns for which the polls and evaluations of a fleet may have to wait.
 
 ## Seconds between two polls
 
 The second figure is that of a fleet, which is a process with more than {few} clusters.
-A *covered* member also gets its canary read every second.
+A *covered* member also gets its canary read every second. In a fleet, the members of a cluster
+take turns, so that each gets it every {canary:g} s.
 A cluster is *steady* if all its members are covered, no fault is suspected, and no warning is open.
+A rationed cluster is *settled* if an incident names each missing member, and no fault has changed
+for {settled:g} s. It is then steady too, if its other members are covered.
 [The scrape interval](usage.md#scrape-interval) can be changed.
 
 {intervals}
@@ -145,6 +154,8 @@ def page() -> str:
         few=FEW_CLUSTERS,
         steady=STEADY_SCRAPE_SECONDS,
         triage=TRIAGE_SECONDS,
+        canary=FLEET_HEARTBEAT_SECONDS,
+        settled=SETTLED_AFTER_SECONDS,
         intervals=table(
             ("source", *SITUATIONS),
             ((s.reads, *(interval(one, s) for one in SITUATIONS.values())) for s in INTERVALS),

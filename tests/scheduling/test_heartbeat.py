@@ -137,7 +137,7 @@ def test_in_a_failed_zone_the_other_members_stay_covered():
     result = run("20s m2 killed", "61s end", settings="fleet=30 failing=29")
 
     assert [event.incident.cause for event in pages(result.events)] == ["member-down"]
-    assert polls_between(result, 40.5, 60.5)[SourceName.RAFTVARS, "m1"] == 2
+    assert polls_between(result, 40.5, 60.5)[SourceName.RAFTVARS, "m1"] == 1
 
 
 @pytest.mark.replay

@@ -64,14 +64,14 @@ def order_of(arrivals, cancelled=()):
 
     async def evaluate(budget, name, at, priority):
         asyncio.get_running_loop().passed = at
-        await budget.wait_for_turn(priority)
+        await budget.wait_to_evaluate(priority)
         order.append(name)
 
     async def run():
         with budget_of(30) as budget:
             async with asyncio.timeout(60), asyncio.TaskGroup() as group:
                 tasks = {one[0]: group.create_task(evaluate(budget, *one)) for one in arrivals}
-                await budget.wait_for_turn(Urgency.ROUTINE)
+                await budget.wait_to_evaluate(Urgency.ROUTINE)
                 await asyncio.sleep(0)
                 for name in cancelled:
                     tasks[name].cancel()

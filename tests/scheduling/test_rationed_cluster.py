@@ -66,13 +66,12 @@ def test_a_fault_pages_once_in_time_and_then_costs_little_more_than_health(fault
         Counter(poll[1:] for poll in run.polls if start < poll[0] <= start + 30)
         for start in (14.9, 64.9)
     )
-    for member in ("m1", "m2"):  # a round every 10 s, instead of every 15 s
+    for member in ("m1", "m2"):
         assert polls_of(member, healthy) <= 9
-        assert polls_of(member, steady) <= 11
-    assert steady[SourceName.PORTS, "m3"] <= 30
-    assert polls_of("m3", steady) - steady[SourceName.PORTS, "m3"] <= 20
-    assert (healthy[SourceName.METRICS, "m1"], steady[SourceName.METRICS, "m1"]) == (2, 3)
-    assert sum(65 < shown.at <= 95 for shown in run.shown) <= 7
+        assert polls_of(member, steady) <= 9
+    assert polls_of("m3", steady) <= 18  # ten of which look for its return
+    assert (healthy[SourceName.METRICS, "m1"], steady[SourceName.METRICS, "m1"]) == (2, 2)
+    assert sum(65 < shown.at <= 95 for shown in run.shown) <= 5
 
 
 @pytest.mark.parametrize("end", [20.0, 20.45, 20.9, 21.35, 21.8])

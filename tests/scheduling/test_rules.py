@@ -32,6 +32,9 @@ KILLED = RATIONED.after_event("m1", MemberEvent.REFUSED, 101.0)
 FOUND = Activity(triggered=True, findings_changed_at=102.0, faults_changed_at=102.0)
 NEW_SYMPTOM = replace(FOUND, findings_changed_at=129.0)
 NAMED = FROZEN.after_evaluation(FOUND, ["m1"], 102.0)
+LASTING = replace(FOUND, detectors_ran_at=115.0, members=3)
+SETTLED = FROZEN.after_evaluation(LASTING, ["m1"], 115.0)
+SETTLED_EXIT = KILLED.after_evaluation(LASTING, ["m1"], 115.0)
 RETURNED = NAMED.after_event("m1", MemberEvent.RESPONDED, 120.0)
 UNEXPLAINED = RATIONED.after_evaluation(replace(FOUND, unexplained=True), [], 102.0)
 UNSURE = replace(FROZEN, activity=Activity(needs_peer_metrics=True))
@@ -79,6 +82,12 @@ POLLS = [
     (FROZEN, "m3 ports", 100.0, 200.0, "beside_missing_member"),
     (NAMED, "m1 raftvars", 102.0, 106.0, "missing_member"),
     (NAMED, "m1 status", 102.0, 112.0, "missing_member"),
+    (SETTLED, "m1 raftvars", 120.0, 123.0, "settled_missing_member"),
+    (SETTLED, "m1 ports", 120.0, 135.0, "settled_missing_member"),
+    (SETTLED, "m1 metrics", 120.0, 180.0, "settled_missing_member"),
+    (SETTLED_EXIT, "m1 ports", 120.0, 123.0, "settled_missing_member"),
+    (SETTLED_EXIT, "m1 raftvars", 120.0, 135.0, "settled_missing_member"),
+    (SETTLED, "m3 raftvars", 120.0, 122.5, "beside_missing_member"),
     (KILLED, "m1 raftvars", 102.0, 106.0, "missing_member"),
     (KILLED, "m2 members", 90.0, 101.1, "after_refusal"),
     (UNSURE, "m2 metrics", 102.0, 103.0, "peer_metrics"),

@@ -41,6 +41,15 @@ def test_a_handover_is_counted_and_only_own_reads_can_clear_it(setting, word):
     assert during.through_prometheus is bool(setting)
 
 
+def test_the_answer_of_a_fleet_says_which_stalls_its_reads_can_miss():
+    scenario = parse("cluster m1 m2 m3 leader=m1 fleet=12\n50s end")
+
+    [answer] = ask(scenario, (15, 35)).answers.values()
+
+    assert answer.answer == "undisturbed"
+    assert "less than 3 s may be missing, or one of less than 5 s at a single member" in answer.text
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize("seed", [*range(12, 17), *range(1000, 1006), *range(2000, 2005)])
 def test_no_minute_of_a_seed_is_wrongly_cleared_or_blamed(seed):

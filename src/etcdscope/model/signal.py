@@ -464,6 +464,8 @@ SCRAPE_INTERVAL = declare(SourceName.PROMETHEUS, SECONDS, "scrape_interval")
 _self = partial(declare, SourceName.SELF)
 # On a member, by the name of a duration: how much longer than its value that was measured.
 LOOP_LAG = _self(SECONDS, "loop_lag", by="of")
+READ_INTERVAL = _self(SECONDS, "read_interval")
+UNANSWERED_SECONDS = _self(SECONDS, "unanswered_seconds", by="peer", keep=1.0)
 SINK_FAILING = _self(SECONDS, "sink_failing", by="sink")
 SINK_DROPPED = _self(NUMBER, "sink_dropped", by="sink")
 PERSISTED = _self(FACT, "memory")

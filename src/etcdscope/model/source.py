@@ -84,6 +84,8 @@ FREQUENT_SOURCES = frozenset(
 MEASURING_SOURCES = FREQUENT_SOURCES | {SourceName.METRICS, SourceName.HOST, SourceName.HASHES}
 RAFT_POLL_SECONDS = 0.5
 HEARTBEAT_SECONDS = 1.0
+# In a fleet, the members of a cluster get their heartbeats in turn, each one this often.
+FLEET_HEARTBEAT_SECONDS = 3.0
 DEFAULT_SCRAPE_SECONDS = 5.0
 # An agent with many clusters scrapes a healthy one this often. Parsing, evaluating and storing a
 # scrape every five seconds would be half of its work.

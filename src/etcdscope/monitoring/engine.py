@@ -7,6 +7,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
+from functools import cached_property
 
 from etcdscope.diagnose.anomalies import NON_TRIGGERING_FAILURES
 from etcdscope.diagnose.step import State
@@ -15,25 +16,30 @@ from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, KeepsConnections, LoopClock, Source
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import CLOSURE, LOOP_LAG
-from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.signal import CLOSURE, LOOP_LAG, READ_INTERVAL
+from etcdscope.model.source import FAST_POLL_SOURCES, FLEET_HEARTBEAT_SECONDS, SourceName
 from etcdscope.monitoring.endpoints import PolledEndpoints
 from etcdscope.monitoring.guarded_poll import failed_by_bug, poll_once
 from etcdscope.monitoring.heartbeat import Heartbeats, Surprise
 from etcdscope.monitoring.own_lag import with_ranges
 from etcdscope.monitoring.timers import Timers
+from etcdscope.monitoring.unanswered import Unanswered
 from etcdscope.scheduling.coverage import heartbeat_endpoints
-from etcdscope.scheduling.evaluations import Waiting, can_wait, next_evaluation
+from etcdscope.scheduling.evaluations import (
+    MIN_RATIONED_PAUSE_SECONDS,
+    ROUND_SECONDS,
+    Waiting,
+    can_wait,
+    next_evaluation,
+)
 from etcdscope.scheduling.polls import LastPoll
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.scheduling.profile import FLEET, SINGLE, Profile
 from etcdscope.scheduling.readings import as_steady_scrape, hashes_agree, is_unusual, state_changed
 from etcdscope.scheduling.scheduled_step import scheduled_step
 from etcdscope.scheduling.state import OVERDUE_SECONDS, ClusterSchedule, MemberEvent, MemberPace
-from etcdscope.scheduling.urgency import (
-    demand_of,
-    priority_of,
-)
+from etcdscope.scheduling.turns import Turn
+from etcdscope.scheduling.urgency import demand_of, priority_of
 from etcdscope.sources.heartbeat import HeartbeatSource
 from etcdscope.sources.precedence import Precedence
 
@@ -100,8 +106,10 @@ class Engine:
         self._is_shown = shown
         self._budget = budget or ProcessBudget()
         self._timers = Timers(clock, ClusterSchedule(profile(), phase))
+        self._turn = Turn(self._budget.turns)
+        self._unanswered = Unanswered()
         self._heartbeats = Heartbeats(
-            heartbeat, clock, self._timers, self._on_heartbeat, self._on_surprise
+            heartbeat, clock, self._timers, self._unanswered, self._on_heartbeat, self._on_surprise
         )
         self._precedence = Precedence()
         self._inbox: list[Reading] = []
@@ -128,8 +136,9 @@ class Engine:
                 self._update_polls(group)
                 while True:
                     await self._wait_for_evaluation()
-                    await self._budget.wait_for_turn(priority_of(self.schedule, self._clock.now()))
+                    await self._wait_for_cpu()
                     self._record_lag()
+                    self._record_requests()
                     self.evaluate(now := self._clock.now())
                     if self.schedule.activity.detectors_ran_at == now:  # else no endpoint is new
                         self._update_polls(group)
@@ -143,11 +152,25 @@ class Engine:
             self._adapt_to_lag()
             if stalled := lag > STALL_SECONDS:  # all readings are old, so poll before evaluating
                 await self._clock.sleep(REFRESH_AFTER_STALL_SECONDS)
-            if not stalled and not self._has_unusual_reading and can_wait(self._waiting()):
+            has_news = stalled or self._has_unusual_reading or self._turn.is_awaited
+            if not has_news and can_wait(self._waiting()):
                 if not self.schedule.has_member(MemberPace.COVERED):
                     self._update_heartbeats()
             elif not self._awaits_connections() and not self._awaits_responses():
                 return
+
+    async def _wait_for_cpu(self) -> None:
+        """Wait for the other clusters. Polls that have waited too must return first."""
+        await self._take_turn()
+        awaits_silence = self.schedule.awaits_silence(self._clock.now())
+        polls_take = MIN_RATIONED_PAUSE_SECONDS if awaits_silence else ROUND_SECONDS
+        if seconds := self._turn.seconds_until_refreshed(polls_take):
+            await self._clock.sleep(seconds)
+        await self._budget.wait_to_evaluate(priority_of(self.schedule, self._clock.now()))
+
+    async def _take_turn(self) -> None:
+        if self.schedule.profile is FLEET:
+            await self._turn.take(priority_of(self.schedule, self._clock.now()))
 
     def _waiting(self) -> Waiting:
         return Waiting(self.schedule, self.state, self._clock.now(), self._is_shown())
@@ -179,7 +202,7 @@ class Engine:
         """Add readings of the previous run to the first evaluation."""
         self._inbox.extend(readings)
 
-    @property
+    @cached_property
     def _event_driven(self) -> set[SourceName]:
         """Return the sources whose polls wait for an event, and so may never end."""
         return {s.name for s in self.sources if s.schedule.interval == 0}
@@ -248,12 +271,22 @@ class Engine:
             self._adapt_to_lag()
 
     def _record_lag(self) -> None:
-        """Record the event loop's lag once a second, and immediately if it exceeds 0.1 s."""
-        now, total_lag = self._clock.now(), self._clock.late()
+        """Record the lag once a second, and immediately if it exceeds 0.1 s.
+
+        To a cluster, the wait for its turn is the same as a late event loop.
+        """
+        now, total_lag = self._clock.now(), self._clock.late() + self._turn.waited()
         lag = max(total_lag - self._recorded_lag, 0.0)
         if now - self._lag_recorded_at >= 0.8 or lag >= 0.1:
             self.receive(Observation(LOOP_LAG, lag), *self._agent_observations())
             self._lag_recorded_at, self._recorded_lag = now, total_lag
+
+    def _record_requests(self) -> None:
+        """Record how rarely the members of a fleet are asked, so that none seems silent."""
+        if self.schedule.profile is FLEET:
+            members, now = self.state.window.endpoints, self._clock.now()
+            interval = Observation(READ_INTERVAL, FLEET_HEARTBEAT_SECONDS)
+            self.receive(interval, *self._unanswered.observations(members, now))
 
     # --- polling -------------------------------------------------------------------------------
 
@@ -293,20 +326,17 @@ class Engine:
                 source.leave(endpoint)
         for endpoint in {e for _, e in ending} - {e for _, e in self._polls}:
             self._precedence.leave(endpoint)
+            self._unanswered.leave(endpoint)
             if self._close_endpoint:
                 await self._close_endpoint(endpoint)
 
     async def _keep_polling(self, source: Source, endpoint: str) -> None:
         previous: Reading | None = None
         while True:
-            started, held_before = self._clock.now(), self._clock.held_up()
-            overdue_timer = self._start_overdue_timer(source, previous)
-            try:
-                reading = await self.read(source, endpoint, started)
-            finally:
-                if overdue_timer:
-                    overdue_timer.cancel()
-            reading = with_ranges(reading, self._clock.held_up() - held_before)
+            if source.schedule.interval and not source.name.auxiliary:
+                await self._take_turn()
+            started = self._clock.now()
+            reading = await self._timed_poll(source, endpoint, started, previous)
             self._track_responses(reading, previous)
             steady = source.schedule.covered_interval != 0 and self.schedule.is_steady_member(
                 endpoint
@@ -319,11 +349,28 @@ class Engine:
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop
                 await self._clock.sleep(PAUSE_AFTER_BUG_SECONDS)
             stagger = self._stagger(source, endpoint)
-            failed = reading.failure in CONNECTION_FAILURES
+            failed = reading.failure in CONNECTION_FAILURES or endpoint in self.schedule.missing
             last = LastPoll(
                 source.name, endpoint, source.schedule, started, stagger, failed, steady
             )
             await self._timers.wait_for_poll(source, last)
+
+    async def _timed_poll(
+        self, source: Source, endpoint: str, started: float, previous: Reading | None
+    ) -> Reading:
+        held_before, answered = self._clock.held_up(), False
+        overdue_timer = self._start_overdue_timer(source, previous)
+        if source.name.proves_alive:
+            self._unanswered.asked(endpoint, started)
+        try:
+            reading = await self.read(source, endpoint, started)
+            answered = reading.failure is None
+        finally:
+            if overdue_timer:
+                overdue_timer.cancel()
+            if source.name.proves_alive:
+                self._unanswered.ended(endpoint, self._clock.now(), answered=answered)
+        return with_ranges(reading, self._clock.held_up() - held_before)
 
     async def read(self, source: Source, endpoint: str, at: float) -> Reading:
         """Poll once. Failures become readings."""
@@ -356,7 +403,7 @@ class Engine:
             return
         window = self.state.window
         if not state_changed(window, (reading,)):
-            if not self._has_unusual_reading:
+            if not self._has_unusual_reading and reading.endpoint not in self.schedule.missing:
                 self._has_unusual_reading = is_unusual(window, previous, reading)
             return
         self._has_unusual_reading = True
@@ -392,6 +439,7 @@ class Engine:
 
     def _suspect_fault(self) -> None:
         self._apply(self.schedule.after_failure(self._clock.now()))
+        self._turn.raise_urgency(priority_of(self.schedule, self._clock.now()))
         self._heartbeats.keep_only(self._heartbeat_endpoints())
 
     # --- the heartbeat -------------------------------------------------------------------------

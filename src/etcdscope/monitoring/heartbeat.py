@@ -2,13 +2,15 @@
 
 A member is *covered* from its first expected reply on. Its other sources are then polled once for
 each scrape. A changed, late or missing reply ends that.
+
+Every reply proves the quorum, so the members of a fleet's cluster are asked in turn.
 """
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from enum import Enum, auto
 from functools import partial
-from math import floor, inf
+from math import ceil, floor, inf
 from statistics import median
 from typing import Final, Self
 
@@ -22,10 +24,11 @@ from etcdscope.model.knowledge.thresholds import SLOW_STEP_SECONDS
 from etcdscope.model.protocols import LoopClock
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LINEARIZABLE_SECONDS, STATUS_SECONDS
-from etcdscope.model.source import HEARTBEAT_SECONDS
+from etcdscope.model.source import FLEET_HEARTBEAT_SECONDS, HEARTBEAT_SECONDS
 from etcdscope.model.timeseries.window import Window
 from etcdscope.monitoring.own_lag import lower_end, with_ranges
 from etcdscope.monitoring.timers import Timers
+from etcdscope.monitoring.unanswered import Unanswered
 from etcdscope.scheduling.profile import FLEET, Profile
 from etcdscope.scheduling.state import OVERDUE_SECONDS, MemberEvent, MemberPace
 from etcdscope.sources.heartbeat import ExpectedReply, HeartbeatSource, RepeatedRequest
@@ -72,6 +75,7 @@ class _Beat(Struct):
     request: RepeatedRequest
     thresholds: DelayThresholds
     sent_at: float | None = None
+    last_sent_at: float = -inf
     slow_replies: int = 0
 
 
@@ -83,10 +87,12 @@ class Heartbeats:
         source: HeartbeatSource | None,
         clock: LoopClock,
         timers: Timers,
+        unanswered: Unanswered,
         on_reading: Callable[[Reading], None],
         on_surprise: Callable[[Collection[str], Surprise], None],
     ) -> None:
         self._source, self._clock, self._timers = source, clock, timers
+        self._unanswered = unanswered
         self._on_reading, self._on_surprise = on_reading, on_surprise
         # Half a beat after the scrapes, which would delay the replies.
         slot = floor(timers.schedule.phase * SLOTS_PER_BEAT)
@@ -128,7 +134,10 @@ class Heartbeats:
             self._beats[expected.endpoint] = _Beat(expected, request, thresholds)
 
     def _stop(self, endpoint: str, *, overdue: bool = False) -> None:
-        self._beats.pop(endpoint).request.cancel()
+        beat = self._beats.pop(endpoint)
+        beat.request.cancel()
+        if overdue:
+            self._unanswered.missed(endpoint, beat.last_sent_at)
         event = MemberEvent.HEARTBEAT_OVERDUE if overdue else MemberEvent.HEARTBEAT_ENDED
         self._timers.report(endpoint, event)
         if not self._beats and self._next_beat:
@@ -146,12 +155,34 @@ class Heartbeats:
         if self._deadline:  # the agent was late, and has not checked the last replies yet
             return
         self._held_when_sent = self._clock.held_up()
-        slowest = max(beat.thresholds.usual for beat in self._beats.values())
+        due = self._in_turn()
+        if len(due) < len(self._beats):
+            delay = max(self._beats[endpoint].thresholds.lasting for endpoint in due)
+            self._deadline = asyncio.get_running_loop().call_later(delay, self._ask_all)
+            self._ask(due)
+        else:
+            self._ask_all()
+
+    def _in_turn(self) -> Sequence[str]:
+        """Return the endpoints that get this heartbeat. Those of a fleet have waited longest."""
+        schedule, beats = self._timers.schedule, self._beats
+        in_doubt = not schedule.is_covered or any(beat.slow_replies for beat in beats.values())
+        if schedule.profile is not FLEET or in_doubt:
+            return [*beats]
+        share = ceil(len(beats) * HEARTBEAT_SECONDS / FLEET_HEARTBEAT_SECONDS)
+        return sorted(beats, key=lambda endpoint: beats[endpoint].last_sent_at)[:share]
+
+    def _ask_all(self) -> None:
+        """Once the member in turn is slow, the others show whether the fault is only its own."""
+        slowest = max((beat.thresholds.usual for beat in self._beats.values()), default=0.0)
         delay = OVERDUE_SECONDS + 2 * slowest
         self._deadline = asyncio.get_running_loop().call_later(delay, self._on_deadline)
-        for endpoint, beat in [*self._beats.items()]:
-            if endpoint in self._beats:  # the failure of one can stop the others
-                beat.sent_at = self._clock.now()
+        self._ask([endpoint for endpoint, beat in self._beats.items() if beat.sent_at is None])
+
+    def _ask(self, endpoints: Sequence[str]) -> None:
+        for endpoint in endpoints:
+            if beat := self._beats.get(endpoint):  # the failure of one can stop the others
+                beat.sent_at = beat.last_sent_at = self._clock.now()
                 beat.request.send()
 
     def _on_reply(self, endpoint: str, reply: ResponseHeader | EtcdError) -> None:
@@ -170,6 +201,7 @@ class Heartbeats:
             self._end([endpoint], Surprise.CHANGED)
             return
         measured, lag = self._clock.now() - sent_at, self._clock.held_up() - self._held_when_sent
+        self._unanswered.responded(endpoint, sent_at + measured)
         self._on_reading(with_ranges(beat.expected.reading(sent_at, measured), lag))
         took, thresholds = lower_end(measured, lag), beat.thresholds
         beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0

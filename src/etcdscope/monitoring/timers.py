@@ -73,5 +73,7 @@ class Timers:
         if due.at <= due.earliest:
             await self._clock.sleep(due.at - self._clock.now())
         elif await self.state_changed.wait(due.at):
-            await self._reviews[Review.NEVER].wait(due.after_state_change(self._clock.now()))
+            now = self._clock.now()
+            at = due.after_state_change(now, awaits_silence=self._schedule.awaits_silence(now))
+            await self._reviews[Review.NEVER].wait(at)
         self.state_changed.clear()

@@ -29,6 +29,6 @@ Without the raft status, Status takes its rate.
     PROBE        1.0          -            -            30.0         2.0
     METRICS      5.0          10.0         1.0          -            4.0
     MEMBERS      5.0          10.0         1.0          30.0         2.5
-    PORTS        5.0          15.0         0.5          100.0        1.0
+    PORTS        5.0          100.0        0.5          100.0        1.0
     CERTIFICATE  45.0         100.0        5.0          100.0        4.0
 """

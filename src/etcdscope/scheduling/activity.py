@@ -16,7 +16,7 @@ from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.triage import is_unexplained
 from etcdscope.model.evaluation import Depth
-from etcdscope.model.finding import SELF, Severity
+from etcdscope.model.finding import SELF, Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.profile import CHECK, FLEET, Profile
@@ -37,7 +37,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     ``changed_at``: when a trigger, finding or blind spot last began or ended.
     ``faults_changed_at``: when a finding did that is no symptom of a fault that goes on.
     ``rationed_since``: the first of the consecutive detector runs in a rationed cluster.
-    ``members``: how many the cluster has. ``has_warning``: one is open, if only about the agent.
+    ``members``: how many the cluster has. ``has_warning``: one is open that concerns it.
     """
 
     verdict_at: float = -inf
@@ -66,7 +66,7 @@ class Activity(Struct, frozen=True, kw_only=True):
             return replace(self, verdict_at=now) if depth is Depth.VERDICT else self
         triggers = {key: self.triggers.get(key, now) for key in _triggers(state, profile)}
         triggered = any(now - since < TRIGGER_LIFETIME_SECONDS for since in triggers.values())
-        changed = finding_keys(before) ^ finding_keys(state)
+        changed = _watched_keys(before, profile) ^ _watched_keys(state, profile)
         findings_changed, faults_changed = bool(changed), bool(changed - _symptom_keys(state))
         unexplained = is_unexplained(state.tracking, state.judged.findings, suspected=triggered)
         others_changed = (
@@ -85,12 +85,24 @@ class Activity(Struct, frozen=True, kw_only=True):
             needs_peer_metrics=rationed
             and _needs_peer_metrics(state.window, unexplained=unexplained),
             members=len(state.window.members),
-            has_warning=any(one.severity > Severity.INFO for one in state.incidents),
+            has_warning=any(
+                one.severity > Severity.INFO and _concerns_cluster(one.subject, profile)
+                for one in state.incidents
+            ),
         )
 
 
 def finding_keys(state: State) -> set[Hashable]:
     return {finding.key for finding in state.judged.findings}
+
+
+def _watched_keys(state: State, profile: Profile) -> set[Hashable]:
+    return {one.key for one in state.judged.findings if _concerns_cluster(one.subject, profile)}
+
+
+def _concerns_cluster(subject: Subject, profile: Profile) -> bool:
+    """A problem of a fleet's agent, such as its lag, must not add work to all clusters at once."""
+    return profile is not FLEET or subject.kind != SELF.kind
 
 
 def _symptom_keys(state: State) -> set[Hashable]:

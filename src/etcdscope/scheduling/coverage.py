@@ -25,14 +25,18 @@ from etcdscope.scheduling.state import ClusterPace, ClusterSchedule
 # A member that is behind by the writes of this time may lag, which only frequent polls can show.
 MAX_BACKLOG_SECONDS: Final = 0.3
 WRITE_RATE_SECONDS: Final = 25.0
+# An incident closes once its member has followed the leader for ten seconds, which begin
+# a little after its return.
+RECOVERY_SECONDS: Final = 12.0
 _FREQUENT_SOURCES: Final = frozenset({SourceName.RAFTVARS, SourceName.PROBE, SourceName.PORTS})
 
 
 def heartbeat_endpoints(
     schedule: ClusterSchedule, state: State, polled: Collection[str], now: float
 ) -> Collection[str]:
-    """Return all endpoints of a healthy cluster, and in a rationed outage those that respond."""
-    if schedule.pace is ClusterPace.RATIONED and schedule.missing:
+    """Return all endpoints of a healthy cluster, or of a rationed outage those that respond."""
+    is_recovering = schedule.returned_at > now - RECOVERY_SECONDS
+    if schedule.pace is ClusterPace.RATIONED and (schedule.missing or is_recovering):
         return [endpoint for endpoint in polled if endpoint not in schedule.missing]
     return polled if _rests_on_heartbeat(schedule, state, now) else ()
 
@@ -43,9 +47,12 @@ def _rests_on_heartbeat(schedule: ClusterSchedule, state: State, now: float) -> 
     explained = schedule.pace is ClusterPace.RATIONED and not activity.unexplained
     if (schedule.suspects_fault and not explained) or schedule.missing or state.reported is None:
         return False
+    if now - state.window.began < profile.first_cover_after:
+        return False
     uncovered_at = -inf if profile is FLEET and schedule.single_delay else schedule.uncovered_at
-    changed_at = max(activity.unchanged_since(profile), uncovered_at, state.window.began)
-    if now - changed_at < profile.cover_after:
+    changed_at = max(activity.unchanged_since(profile), uncovered_at)
+    is_start = profile is FLEET and changed_at < state.window.began + profile.first_cover_after
+    if now - changed_at < profile.cover_after and not is_start:
         return False
     found = {finding.detector for finding in state.judged.findings}
     if any(_needs_frequent_polls(d) for d in state.detectors if d.id in found):

@@ -24,9 +24,14 @@ MAX_BATCH_EVALUATIONS: Final = 10
 class Urgency(Enum):
     """The seconds by which an evaluation gives way to more urgent ones, so that none starves."""
 
+    QUORUM = -10.0  # most members have just stopped responding
     AVAILABILITY = 0.0  # a member has just stopped or resumed responding
     UNEXPLAINED = 1.0
     ROUTINE = 4.0
+
+    @property
+    def is_of_missing_member(self) -> bool:
+        return self in (Urgency.QUORUM, Urgency.AVAILABILITY)
 
 
 class EvaluationQueue:
@@ -58,7 +63,7 @@ class EvaluationQueue:
             self._busy = False
             return
         loop = asyncio.get_running_loop()
-        urgent = self._waiting[0][2] is Urgency.AVAILABILITY
+        urgent = self._waiting[0][2].is_of_missing_member
         span = POLLING_SECONDS_PER_URGENT_EVALUATION if urgent else POLLING_SECONDS_PER_EVALUATION
         size = max(int((loop.time() - paused_at) / span), 1)
         for _ in range(min(size, MAX_BATCH_EVALUATIONS, len(self._waiting))):

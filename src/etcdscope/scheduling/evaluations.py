@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.episode import DEFAULT_WAITS
+from etcdscope.scheduling.coverage import RECOVERY_SECONDS
 from etcdscope.scheduling.depth import is_stable
 from etcdscope.scheduling.overload import MAX_SLOWDOWN_FACTOR
 from etcdscope.scheduling.process_budget import Demand
@@ -64,7 +65,10 @@ class NextEvaluation(Struct, frozen=True):
     earliest: float
     settling: float
 
-    def after_state_change(self, now: float) -> float:
+    def after_state_change(self, now: float, *, awaits_silence: bool = False) -> float:
+        """``awaits_silence``: a rationed cluster's member is late, which proves nothing yet."""
+        if awaits_silence:
+            return min(now + MIN_RATIONED_PAUSE_SECONDS, self.at)
         return min(max(now, self.earliest) + self.settling, self.at)
 
 
@@ -114,7 +118,8 @@ def member_falls_silent(waiting: Waiting) -> float | None:
 def end_of_round(waiting: Waiting) -> float | None:
     """ROUND_SECONDS after the covered members were polled, their responses have arrived."""
     schedule = waiting.schedule
-    if schedule.pace is not ClusterPace.ROUTINE or not schedule.has_member(MemberPace.COVERED):
+    has_rounds = schedule.pace is ClusterPace.ROUTINE or schedule.is_steady
+    if not has_rounds or not schedule.has_member(MemberPace.COVERED):
         return None
     after, interval = waiting.next_tick, schedule.round_interval
     return after + interval - (after - schedule.phase - ROUND_SECONDS) % interval
@@ -139,6 +144,8 @@ def without_heartbeat(waiting: Waiting) -> float | None:
     schedule = waiting.schedule
     if schedule.has_member(MemberPace.COVERED):
         return None
+    if schedule.is_settled and not waiting.shown:  # its polls show a further failure
+        return None
     longest = schedule.profile.verdict_interval if waiting.shown else SINGLE.detector_interval
     changed_at = max(schedule.activity.faults_changed_at, schedule.availability_changed_at)
     return waiting.now + min(waiting.now - changed_at, longest)
@@ -151,10 +158,22 @@ def notification_due(waiting: Waiting) -> float | None:
     return min((waiting.now + seconds for seconds in left if seconds > 0), default=None)
 
 
+def recovery_due(waiting: Waiting) -> float | None:
+    """A member that has returned has followed the leader for RECOVERY_SECONDS."""
+    at = waiting.schedule.returned_at + RECOVERY_SECONDS
+    return at if at > waiting.now else None
+
+
 def detectors_due(waiting: Waiting) -> float:
-    """A little over one round has passed."""
-    return waiting.now + waiting.schedule.profile.detector_interval
+    """A little over one round has passed. In a steady cluster, its round has ended."""
+    return end_of_round(waiting) or waiting.now + waiting.schedule.profile.detector_interval
 
 
 DEADLINES: Final = (fault_in_progress, member_falls_silent, end_of_round, verdict_due)
-RATIONED_DEADLINES: Final = (cause_unknown, without_heartbeat, notification_due, detectors_due)
+RATIONED_DEADLINES: Final = (
+    cause_unknown,
+    without_heartbeat,
+    notification_due,
+    recovery_due,
+    detectors_due,
+)

@@ -13,7 +13,12 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.protocols import Schedule
-from etcdscope.model.source import FAST_POLL_SOURCES, STEADY_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import (
+    FAST_POLL_SOURCES,
+    FLEET_HEARTBEAT_SECONDS,
+    STEADY_SCRAPE_SECONDS,
+    SourceName,
+)
 from etcdscope.scheduling.profile import FLEET, FLEET_CHECK
 from etcdscope.scheduling.state import TRIAGE_SECONDS, ClusterPace, ClusterSchedule, MemberPace
 
@@ -28,6 +33,8 @@ MISSING_PORTS_SECONDS: Final = 1.0
 MISSING_RAFT_STATUS_SECONDS: Final = 4.0
 MISSING_STATUS_SECONDS: Final = 10.0
 MISSING_OTHERS_SECONDS: Final = 30.0
+SETTLED_QUORUM_SECONDS: Final = 2.5
+SETTLED_OTHERS_SECONDS: Final = 60.0
 # What Kubernetes and its API servers report would be stale for most of a longer interval.
 _NEVER_SLOWED: Final = frozenset({*FAST_POLL_SOURCES, SourceName.KUBERNETES, SourceName.APISERVER})
 
@@ -36,6 +43,7 @@ class LastPoll(Struct, frozen=True):
     """The poll of one source at one endpoint that has just ended. Polls of a target never overlap.
 
     ``intervals``: as the source declares them. ``stagger``: its delay behind the first member's.
+    ``failed``: it could not reach the member, or the member was missing.
     ``steady``: the member was covered then, and its cluster steady.
     """
 
@@ -101,6 +109,7 @@ def _sparing_inputs(schedule: ClusterSchedule) -> tuple[object, ...]:
     return (
         schedule.lacks_slot,
         schedule.is_steady,
+        schedule.is_settled,
         schedule.uncovered_at,
         schedule.has_member(MemberPace.IN_TRIAGE),
         schedule.missing,
@@ -189,6 +198,22 @@ def status_in_triage(schedule: ClusterSchedule, last: LastPoll, now: float) -> f
     if last.source not in FAST_POLL_SOURCES or not _in_triage(schedule, last):
         return None
     return usual_interval(schedule, last, now)
+
+
+def settled_missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """In a settled cluster, one source looks for a member's return every FLEET_HEARTBEAT_SECONDS.
+
+    That is the port probe if its process has exited, and otherwise the raft status. The other of
+    these two is polled once a round, and the remaining sources every SETTLED_OTHERS_SECONDS.
+    """
+    if (since := schedule.missing.get(last.endpoint)) is None or not schedule.is_settled:
+        return None
+    has_exited = schedule.refused_at >= since - TRIAGE_SECONDS
+    if last.source is (SourceName.PORTS if has_exited else SourceName.RAFTVARS):
+        return _on_grid(schedule, last, FLEET_HEARTBEAT_SECONDS)
+    if last.source in (SourceName.PORTS, SourceName.RAFTVARS, SourceName.HOST):
+        return _on_grid(schedule, last, STEADY_SCRAPE_SECONDS)
+    return _on_grid(schedule, last, max(SETTLED_OTHERS_SECONDS, _usual(schedule, last)))
 
 
 def missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
@@ -280,10 +305,14 @@ def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> fl
 
 
 def beside_missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """So are the peers of a missing member, except by the sources that show the quorum."""
-    shows_quorum = last.source in (*FAST_POLL_SOURCES, SourceName.PROBE) or last.source.auxiliary
-    if shows_quorum or not schedule.missing:
+    """So are the peers of a missing member, except by the sources that show the quorum.
+
+    In a settled cluster, those wait SETTLED_QUORUM_SECONDS, which keeps their values fresh.
+    """
+    if last.source.auxiliary or not schedule.missing:
         return None
+    if last.source in (*FAST_POLL_SOURCES, SourceName.PROBE):
+        return _on_grid(schedule, last, SETTLED_QUORUM_SECONDS) if schedule.is_settled else None
     return _on_grid(schedule, last, _covered(schedule, last))
 
 
@@ -291,6 +320,7 @@ FULL_RULES: Final = (overloaded, already_due, sweep_after_failure, fast_interval
 SPARING_RULES: Final = (
     ports_in_triage,
     status_in_triage,
+    settled_missing_member,
     missing_member,
     peer_metrics,
     after_refusal,

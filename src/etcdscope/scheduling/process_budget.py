@@ -11,6 +11,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.scheduling.evaluation_queue import EvaluationQueue, Urgency
+from etcdscope.scheduling.turns import TurnQueue
 
 # Costs are measured in healthy clusters. This many take about half of a slow core.
 AFFORDABLE_CLUSTERS: Final = 20
@@ -31,7 +32,7 @@ class Demand(Enum):
 
 
 class ProcessBudget:
-    """Grants slots for fast polling, and lets the clusters evaluate in turns."""
+    """Grants slots for fast polling, and orders the clusters' polls and evaluations."""
 
     def __init__(self) -> None:
         self._clusters = 0
@@ -39,6 +40,7 @@ class ProcessBudget:
         self._slots: dict[Hashable, float] = {}  # when each holder got its slot
         self._queued_at: dict[Hashable, float] = {}  # since when each other one has waited
         self._evaluations = EvaluationQueue()
+        self.turns = TurnQueue()
 
     @contextmanager
     def including(self, cluster: Hashable) -> Iterator[None]:
@@ -88,7 +90,7 @@ class ProcessBudget:
         for by_cluster in (self._demands, self._slots, self._queued_at):
             by_cluster.pop(cluster, None)
 
-    async def wait_for_turn(self, priority: Urgency) -> None:
+    async def wait_to_evaluate(self, priority: Urgency) -> None:
         """Return when the caller may evaluate, which it must do without another ``await``."""
         if self._clusters > 1:
             await self._evaluations.wait(priority)

@@ -25,6 +25,7 @@ class Profile(Struct, frozen=True, kw_only=True):
         A steady cluster has a round only every STEADY_SCRAPE_SECONDS.
     ``alarm_interval``: between two polls of a steady member's Status, which shows etcd's alarms.
     ``cover_after``: how long a cluster must be unchanged before the heartbeat begins.
+    ``first_cover_after``: the same after the start, when the usual response times are measured.
     ``is_check``: every evaluation runs all detectors, and no heartbeat begins.
     """
 
@@ -34,6 +35,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     round_interval: float = DEFAULT_SCRAPE_SECONDS
     alarm_interval: float = DEFAULT_SCRAPE_SECONDS
     cover_after: float = 10.0
+    first_cover_after: float = 10.0
     is_check: bool = False
 
     @property
@@ -57,4 +59,5 @@ FLEET: Final = Profile(
     round_interval=FLEET_SCRAPE_SECONDS,
     alarm_interval=STEADY_SCRAPE_SECONDS,
     cover_after=6.0,
+    first_cover_after=2.0,
 )

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from etcdscope.diagnose.causes import ABSENT, UNREACHABLE
+from etcdscope.diagnose.causes import ABSENT, OUTAGE, UNREACHABLE
 from etcdscope.diagnose.step import State, advanced, diagnose
 from etcdscope.model.evaluation import EvaluationScope, TargetKey
 from etcdscope.model.incident import Event
@@ -54,6 +54,9 @@ def scheduled_step(
 
 
 def _named_endpoints(state: State) -> list[str]:
-    incidents = (entry.incident for entry in state.tracking.open if not entry.cause_is_over)
-    named = {one.subject.name for one in incidents if one.cause in ABSENT | UNREACHABLE}
+    """The members whose loss is a lost quorum have no incidents of their own."""
+    lasting = [entry for entry in state.tracking.open if not entry.cause_is_over]
+    keys = [(entry.incident.cause, entry.incident.subject) for entry in lasting]
+    keys += [key for entry in lasting if entry.incident.cause in OUTAGE for key in entry.keys]
+    named = {subject.name for cause, subject in keys if cause in ABSENT | UNREACHABLE}
     return [endpoint for endpoint, member in state.window.endpoints.items() if member in named]

@@ -20,6 +20,8 @@ OVERDUE_SECONDS: Final = 0.25
 SUSPICION_SECONDS: Final = 1.0
 # The longest triage.
 TRIAGE_SECONDS: Final = 5.0
+# The symptoms of a lost member have shown within this time.
+SETTLED_AFTER_SECONDS: Final = 10.0
 # Heartbeats that end within this time of each other end for the same reason.
 SAME_REASON_SECONDS: Final = 0.1
 # A late heartbeat is a single delay if no other has ended within this time.
@@ -87,6 +89,7 @@ class ClusterSchedule(Struct, frozen=True):
     ``named``: the endpoints of the members that an incident reports as absent or unreachable.
     ``suspected_at``: the last failed or overdue poll. ``refused_at``: the last REFUSED.
     ``availability_changed_at``: when a triage last began, or a member returned.
+    ``returned_at``: when one of the ``named`` members last returned.
     ``uncovered_at``: when a heartbeat last ended. ``single_delay``: it was merely late, once.
     ``needs_metrics``: the last evaluation left a problem unexplained, and no member was missing.
     """
@@ -101,6 +104,7 @@ class ClusterSchedule(Struct, frozen=True):
     suspected_at: float = -inf
     refused_at: float = -inf
     availability_changed_at: float = -inf
+    returned_at: float = -inf
     uncovered_at: float = -inf
     single_delay: bool = False
     needs_metrics: bool = False
@@ -115,11 +119,33 @@ class ClusterSchedule(Struct, frozen=True):
 
     @property
     def is_steady(self) -> bool:
-        """Return whether every member has a heartbeat, and no problem is suspected or open."""
+        """Return whether heartbeats would show any change, and nothing else needs attention.
+
+        Either no problem is suspected or open, or the cluster is settled.
+        """
+        if self.lacks_slot or self.missing:
+            return self.is_covered and self.is_settled
+        has_problem = self.suspects_fault or self.activity.triggers or self.activity.has_warning
+        return not has_problem and self.is_covered
+
+    @property
+    def is_covered(self) -> bool:
+        """Return whether every member that is not missing has a heartbeat."""
+        covered = countOf(self.members.values(), MemberPace.COVERED)
+        return covered >= max(self.activity.members - len(self.missing), 1)
+
+    @property
+    def is_settled(self) -> bool:
+        """Return whether a rationed cluster lacks members for a known and unchanged reason."""
         activity = self.activity
-        if self.pace is not ClusterPace.ROUTINE or activity.triggers or activity.has_warning:
-            return False
-        return countOf(self.members.values(), MemberPace.COVERED) >= max(activity.members, 1)
+        changed_at = max(activity.faults_changed_at, self.availability_changed_at)
+        return (
+            self.lacks_slot
+            and bool(self.missing)
+            and all(endpoint in self.named for endpoint in self.missing)
+            and not activity.unexplained
+            and activity.detectors_ran_at - changed_at >= SETTLED_AFTER_SECONDS
+        )
 
     @property
     def round_interval(self) -> float:
@@ -144,6 +170,11 @@ class ClusterSchedule(Struct, frozen=True):
         """Return whether a member has just stopped responding, and no incident names it yet."""
         return not all(self._triage_is_over(endpoint, now) for endpoint in self.missing)
 
+    def awaits_silence(self, now: float) -> bool:
+        """Return whether a rationed cluster has a late member, and none that has just exited."""
+        has_exited = now - self.refused_at < SUSPICION_SECONDS
+        return self.lacks_slot and self.awaits_incident(now) and not has_exited
+
     def _triage_is_over(self, endpoint: str, now: float) -> bool:
         return endpoint in self.named or now - self.missing[endpoint] >= TRIAGE_SECONDS
 
@@ -160,7 +191,10 @@ class ClusterSchedule(Struct, frozen=True):
         if event is MemberEvent.REFUSED:
             new = replace(new, refused_at=now)
         if event is MemberEvent.RESPONDED:
-            new = replace(new.without(endpoint), availability_changed_at=now)
+            returned_at = now if endpoint in self.named else self.returned_at
+            new = replace(
+                new.without(endpoint), availability_changed_at=now, returned_at=returned_at
+            )
         return new
 
     def _is_single_delay(self, event: MemberEvent, now: float) -> bool:

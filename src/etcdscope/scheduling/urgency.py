@@ -21,8 +21,9 @@ def demand_of(schedule: ClusterSchedule, state: State, now: float) -> Demand:
 
 
 def priority_of(schedule: ClusterSchedule, now: float) -> Urgency:
-    """Return the cluster's place in the queue of evaluations."""
+    """Return the cluster's place in the queues of turns and of evaluations."""
     unexplained = schedule.activity.unexplained
     if schedule.awaits_incident(now) or (unexplained and schedule.missing):
-        return Urgency.AVAILABILITY
+        lacks_quorum = 2 * len(schedule.missing) >= schedule.activity.members
+        return Urgency.QUORUM if lacks_quorum else Urgency.AVAILABILITY
     return Urgency.UNEXPLAINED if unexplained else Urgency.ROUTINE

@@ -22,7 +22,8 @@ PROBE_TIMEOUT_SECONDS = 0.6
 PEER_TIMEOUT_SECONDS = 0.35
 # No member advertises more client URLs than this.
 MAX_URLS = 8
-# The interval while a heartbeat covers the member: a probe costs as much as twenty heartbeats.
+# The interval in a fleet, and while a heartbeat covers the member. A probe costs as much as twenty
+# heartbeats.
 COVERED_SECONDS = 100.0
 
 
@@ -43,7 +44,7 @@ class PortsSource:
         interval=5.0,
         timeout=1.0,
         fast_interval=0.5,
-        fleet_interval=15.0,
+        fleet_interval=COVERED_SECONDS,
         covered_interval=COVERED_SECONDS,
     )
 
@@ -105,7 +106,9 @@ class AdvertisedSource:
     """
 
     name = SourceName.ADVERTISED
-    schedule = Schedule(interval=10.0, timeout=2.0, covered_interval=COVERED_SECONDS)
+    schedule = Schedule(
+        interval=10.0, timeout=2.0, fleet_interval=COVERED_SECONDS, covered_interval=COVERED_SECONDS
+    )
 
     def __init__(self, security: Security, advertised: Callable[[str], Sequence[str]]) -> None:
         self._advertised = advertised

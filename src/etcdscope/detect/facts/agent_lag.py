@@ -80,4 +80,6 @@ def may_poll_less(window: Window) -> bool:
 
 def max_read_age(window: Window) -> float:
     """Return for how long a linearizable read is the latest at the agent's present pace."""
-    return SLOWED_READ_MAX_AGE_SECONDS if may_poll_less(window) else READ_MAX_AGE_SECONDS
+    if may_poll_less(window):
+        return SLOWED_READ_MAX_AGE_SECONDS
+    return READ_MAX_AGE_SECONDS + window.read_delay

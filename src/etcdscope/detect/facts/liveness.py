@@ -16,7 +16,8 @@ from etcdscope.detect.facts.silence import (
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import PORT_STATE
-from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.source import FAST_POLL_SOURCES, STEADY_SCRAPE_SECONDS, SourceName
+from etcdscope.model.timeseries.series import Series
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Three sources together get a response about every 150 ms, and election timeouts start at 1 s. A
@@ -52,8 +53,7 @@ def port_state(window: Window, member: str, port: str = "client") -> PortState:
     """
     if window.interval:
         return PortState.UNKNOWN
-    lookback = PROBE_WINDOW_SECONDS + travel_time(window, member)
-    probes = [p.value for p in window.points(member, PORT_STATE, port, over=lookback)]
+    probes = [p.value for p in _recent_probes(window, member, port)]
     responses = (p for p in reversed(probes) if p != PortState.SILENT.value)
     latest = next(responses, probes[-1] if probes else None)
     if latest in {state.value for state in PortState}:
@@ -63,6 +63,17 @@ def port_state(window: Window, member: str, port: str = "client") -> PortState:
     responded_at = window.last_response_at(member) or 0.0
     refused = any(t.failure is Failure.REFUSED and t.since >= responded_at for t in recent)
     return PortState.REFUSED if refused else PortState.UNKNOWN
+
+
+def _recent_probes(window: Window, member: str, port: str) -> Series:
+    """In a fleet, a member that stays away is probed only once a round."""
+    lookback = PROBE_WINDOW_SECONDS + travel_time(window, member)
+    probes = window.points(member, PORT_STATE, port, over=lookback)
+    if probes or not window.read_delay:
+        return probes
+    last = window.columns(member, PORT_STATE, port).newest
+    since = max(failed_by(window, member), window.now - STEADY_SCRAPE_SECONDS - lookback)
+    return (last,) if last.at > since else ()
 
 
 def refused_since(window: Window, member: str) -> float | None:
@@ -126,8 +137,7 @@ def accepts_connections(window: Window, member: str) -> bool:
     Probes before its first missed response do not count, because it may still have been healthy.
     """
     since = failed_by(window, member) if window.last_response_at(member) else 0.0
-    lookback = PROBE_WINDOW_SECONDS + travel_time(window, member)
-    probes = window.points(member, PORT_STATE, "client", over=lookback)
+    probes = _recent_probes(window, member, "client")
     return port_state(window, member) is PortState.OPEN and any(
         p.value == PortState.OPEN.value and p.at > since for p in probes
     )

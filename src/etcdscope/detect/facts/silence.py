@@ -1,9 +1,10 @@
 """For how long a member has not responded, without the time for which it is not to blame."""
 
+from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.agent_lag import punctual_seconds
-from etcdscope.model.signal import RAFT_TERM
+from etcdscope.model.signal import RAFT_TERM, UNANSWERED_SECONDS
 from etcdscope.model.source import (
     FAST_POLL_SOURCES,
     HEARTBEAT_SECONDS,
@@ -20,13 +21,16 @@ CERTAIN_FAILURE_SECONDS: Final = 3.0
 def silent_since(window: Window, member: str) -> float:
     """Return from when a member's silence counts: one raft poll before it was next asked.
 
-    That is its last response, unless a heartbeat covered it. Heartbeats are further apart than
-    raft polls, and the time in which nobody asked is no evidence against the member.
+    That is its last response, unless a heartbeat covered it or its cluster waited for a turn. The
+    time in which nobody asked is no evidence against the member.
     """
-    responded_at = window.last_response_at(member) or window.began
+    if (responded_at := window.last_response_at(member)) is None:
+        return window.began
+    at, unanswered = window.columns("", UNANSWERED_SECONDS, member).newest
+    asked_at = at - unanswered if isinstance(unanswered, float) else -inf
     if heartbeat := window.targets_of(member).get(SourceName.HEARTBEAT):
-        return max(responded_at, heartbeat.at + HEARTBEAT_SECONDS - RAFT_POLL_SECONDS)
-    return responded_at
+        asked_at = max(asked_at, heartbeat.at + HEARTBEAT_SECONDS)
+    return max(responded_at, asked_at - RAFT_POLL_SECONDS)
 
 
 @cached_per_window

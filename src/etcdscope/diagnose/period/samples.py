@@ -23,7 +23,7 @@ from etcdscope.model.knowledge.grpc_codes import code_of_counter
 from etcdscope.model.knowledge.thresholds import SLOW_STEP_SECONDS
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_DENIED
-from etcdscope.model.source import STEADY_SCRAPE_SECONDS
+from etcdscope.model.source import HEARTBEAT_SECONDS, STEADY_SCRAPE_SECONDS
 
 # A single read or fsync that takes this much longer than usual has held up clients.
 HELD_UP_SECONDS: Final = 0.5
@@ -51,6 +51,7 @@ _AGGREGATIONS: Final[Mapping[str, tuple[Aggregation, ...]]] = {
     signals.LINEARIZABLE_OK.name: ("min",),
     signals.LINEARIZABLE_SECONDS.name: ("max",),
     signals.STATUS_SECONDS.name: ("max",),
+    signals.READ_INTERVAL.name: ("max",),
     signals.WAL_FSYNC.name: ("max", "mean"),
     APISERVER_SECONDS.name: ("mean",),
     KUBE_DENIED.name: ("max",),
@@ -81,6 +82,7 @@ class PeriodSamples(Struct, frozen=True, kw_only=True):
 
     hours: Interval | None = None  # if only hourly summaries were read, the time that they cover
     scrape_seconds: float = 0.0
+    read_seconds: float = HEARTBEAT_SECONDS  # between two of the agent's reads through a member
     through_prometheus: bool = False
     answered: Mapping[str, Sequence[Interval]] = {}
     counted: Mapping[str, Sequence[Interval]] = {}
@@ -136,6 +138,7 @@ class _Reader:
         return PeriodSamples(
             hours=(float(ends[0]) - lines.step, float(ends[-1])) if lines.is_hourly else None,
             scrape_seconds=scrape_seconds,
+            read_seconds=self._read_interval(),
             through_prometheus=bool(intervals) and not self._present(self._polls),
             answered={lines.name(m): lines.coverage(line) for m, line in answered.items()},
             counted={
@@ -157,6 +160,11 @@ class _Reader:
             slow_apiservers=_as(SampleKind.SLOW_APISERVER, self._slow_apiservers()),
             sees_controllers=any(bool((line[self._during] == 0).any()) for line in denied),
         )
+
+    def _read_interval(self) -> float:
+        lines = (line for _, line in self._lines.of(signals.READ_INTERVAL, "max"))
+        recorded = (float(np.nanmax(line)) for line in lines if not np.isnan(line).all())
+        return max(recorded, default=HEARTBEAT_SECONDS)
 
     def _present(self, by_member: Mapping[str, Floats]) -> dict[str, Floats]:
         """Return the members with a sample in the period, or on both sides of a short one."""

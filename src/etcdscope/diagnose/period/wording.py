@@ -11,6 +11,7 @@ from etcdscope.diagnose.period.lines import Measured, SampleKind
 from etcdscope.diagnose.period.times import Times
 from etcdscope.model.disruption import Disruption, Harm, Interval, united
 from etcdscope.model.impact import Total
+from etcdscope.model.source import HEARTBEAT_SECONDS
 from etcdscope.model.text.formatting import count, duration, join_with_and, length
 from etcdscope.model.text.impact import controller_names, impact_sentences
 from etcdscope.model.title import capitalized
@@ -19,6 +20,8 @@ from etcdscope.model.title import capitalized
 _TOGETHER_SECONDS: Final = 10.0
 NEARBY_SECONDS: Final = 300.0
 _MOST_INCIDENTS: Final = 3
+# A stall is recorded once it has lasted this long after the first read that met it.
+_RECORDED_AFTER_SECONDS: Final = 2.0
 _Timed = TypeVar("_Timed", Disruption, Measured)
 
 
@@ -266,7 +269,16 @@ def limits(facts: PeriodFacts, zone: tzinfo) -> Iterator[str]:
             " service record. A stall of less than 10 s may be missing, and none is timed."
         )
     elif facts.times_stalls:
-        yield "A stall of less than 3 s may be missing."
+        yield _missed_stalls(samples.read_seconds)
     elif facts.observed_seconds:
         yield "etcdscope could not time reads of its own, so a short stall may be missing."
     yield "Requests that never reached etcd are not counted."
+
+
+def _missed_stalls(read_seconds: float) -> str:
+    """In a fleet, the agent reads through one member after the other."""
+    of_all, of_one = (
+        length(s + _RECORDED_AFTER_SECONDS) for s in (HEARTBEAT_SECONDS, read_seconds)
+    )
+    also = f", or one of less than {of_one} at a single member" if of_one != of_all else ""
+    return f"A stall of less than {of_all} may be missing{also}."

@@ -283,7 +283,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "flags-drift": (Effect.AT_RISK, "the control-plane nodes have different settings"),
     # The monitor itself
     "monitor-starved": (Effect.UNNOTICED, "etcdscope is short of CPU"),
-    "monitor-paused": (Effect.UNNOTICED, "etcdscope was stopped or suspended"),
+    "monitor-paused": (Effect.UNNOTICED, "etcdscope was stopped, suspended or too busy"),
     "monitoring-gap": (Effect.UNNOTICED, "no etcdscope agent was running"),
     "partner-absent": (Effect.UNNOTICED, "the other etcdscope agent is absent"),
     "sink-failing": (Effect.UNNOTICED, "receiver {name} is not accepting messages"),

@@ -26,6 +26,7 @@ from etcdscope.model.reading import TargetHealth, Value
 from etcdscope.model.roster import RosterEntry, updated_roster
 from etcdscope.model.signal import (
     POD_POLL_INTERVAL,
+    READ_INTERVAL,
     REVISION,
     SCRAPE_INTERVAL,
     STATUS_DENIED,
@@ -34,6 +35,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import (
     CONFIRMED_BY_HEARTBEAT,
+    HEARTBEAT_SECONDS,
     SourceName,
 )
 from etcdscope.model.status import MemberStatus
@@ -225,7 +227,13 @@ class Window(Struct, frozen=True):
         heartbeat, poll = polls.get(SourceName.HEARTBEAT), polls.get(signal.read_by)
         if heartbeat is None or poll is None:
             return False
-        return point.at >= poll.at and heartbeat.at >= self.now - signal.fresh
+        return point.at >= poll.at and heartbeat.at >= self.now - signal.fresh - self.read_delay
+
+    @property
+    def read_delay(self) -> float:
+        """Return by how many seconds a member's heartbeats are further apart than usual."""
+        interval = self.columns("", READ_INTERVAL).newest.value
+        return interval - HEARTBEAT_SECONDS if isinstance(interval, float) else 0.0
 
     @property
     def through_prometheus(self) -> bool:

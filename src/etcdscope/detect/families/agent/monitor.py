@@ -103,19 +103,20 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     ),
 )
 def monitor_paused(window: Window, limits: Limits) -> Iterator[Finding]:
-    """etcdscope itself was stopped or suspended, and saw nothing in that time.
+    """etcdscope itself was stopped, suspended or too busy, and saw nothing in that time.
 
-    Signal:  a single, long delay of its own event loop.
+    Signal:  a single, long delay of its own event loop, or of a cluster's turn in a fleet.
     Source:  etcdscope.
     Means:   The history has a gap. Incidents that were open before went on unobserved.
     Next:    Find out what stopped it. If its clock was set forward, nothing was missed.
     """
     paused = agent_lag.longest_lag(window, LAG_WINDOW_SECONDS)
+    why = "stopped, or busy with other clusters" if window.read_delay else "stopped or suspended"
     if severity := limits.severity_for(paused):
         yield Finding(
             SELF,
             severity,
-            f"etcdscope was stopped or suspended, and saw nothing for {duration(paused)}",
+            f"etcdscope was {why}, and saw nothing for {duration(paused)}",
             (window.evidence("", LOOP_LAG, round(paused, 1), limit=limits["info"]),),
             confidence=0.95,
         )
