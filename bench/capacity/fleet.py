@@ -34,6 +34,14 @@ START_TIMEOUT_SECONDS: Final = 90.0
 WARM_UP_SECONDS: Final = 25.0
 
 
+class NotHealthyError(RuntimeError):
+    """An agent did not find all clusters healthy in time."""
+
+    def __init__(self, summary: str, details: str) -> None:
+        super().__init__(f"{summary} {details}")
+        self.summary = summary
+
+
 def cluster_of(line: Line) -> str:
     """Return the name of an event's cluster, which an agent with one cluster leaves out."""
     return str(line.body.get("cluster_name", "c0"))
@@ -139,14 +147,14 @@ async def fleet_agent(
         agent = FleetAgent(Watcher(process.pid), clusters, data)
         reading = asyncio.create_task(agent.watcher.read(process.stdout))
         try:
-            await agent.watcher.until(
-                lambda: agent.watcher.ended or agent.all_healthy(), START_TIMEOUT_SECONDS + size
-            )
+            timeout = START_TIMEOUT_SECONDS + size
+            await agent.watcher.until(lambda: agent.watcher.ended or agent.all_healthy(), timeout)
             if agent.watcher.ended or not agent.all_healthy():
                 logged = (await asyncio.to_thread(log.read_text))[-1000:]
-                raise RuntimeError(
-                    f"The agent of {code} did not find all clusters healthy. The others:"
-                    f" {agent.not_healthy()}. Its log: {logged}"
+                others = agent.not_healthy()
+                raise NotHealthyError(
+                    f"{len(others)} clusters were not healthy after {timeout:.0f} s.",
+                    f"They are {others}. The log of the agent of {code}: {logged}",
                 )
             yield agent
         finally:

@@ -13,8 +13,9 @@ from etcdscope_lab.cluster import Fault
 from etcdscope_lab.process_usage import cpu_seconds, idle_seconds, resident_mb
 
 RECOVERY_TIMEOUT_SECONDS: Final = 60.0
-PAGE_GOAL_SECONDS: Final = 5.0
-CAUSE_GOAL_SECONDS: Final = 10.0
+CAUSE_GOAL_SECONDS: Final = 6.0
+# The cost of a lasting fault is measured after this time, in which it is named and settles.
+LASTING_AFTER_SECONDS: Final = 20.0
 
 
 @dataclass(frozen=True)
@@ -57,7 +58,6 @@ class Score:
     def met(self) -> bool:
         return (
             len(self.cause_delays) == self.clusters
-            and max(self.page_delays) <= PAGE_GOAL_SECONDS
             and max(self.cause_delays) <= CAUSE_GOAL_SECONDS
             and not self.other_pages
         )
@@ -65,9 +65,13 @@ class Score:
 
 @dataclass(frozen=True)
 class OutageResult:
-    """The agent's CPU during the fault, the use of etcd's cores, and the agent's RSS at the end."""
+    """The agent's CPU during the fault, the use of etcd's cores, and the agent's RSS at the end.
+
+    ``lasting_cpu_percent``: from LASTING_AFTER_SECONDS on, or None if the fault ended sooner.
+    """
 
     cpu_percent: float
+    lasting_cpu_percent: float | None
     etcd_cores_percent: float
     memory_mb: float
     score: Score
@@ -84,7 +88,9 @@ async def run_outage(
     labs = [*dict.fromkeys(agent.clusters.values())]
     began, cpu_before, idle_before = time.time(), cpu_seconds(agent.pid), idle_seconds()
     injected = await asyncio.gather(*(lab.fault(kind.fault, kind.members) for lab in labs))
-    await asyncio.sleep(seconds)
+    await asyncio.sleep(min(seconds, LASTING_AFTER_SECONDS))
+    remaining = seconds - LASTING_AFTER_SECONDS
+    lasting = await agent.cpu_percent(remaining) if remaining > 0 else None
     passed = time.time() - began
     cpu = 100 * (cpu_seconds(agent.pid) - cpu_before) / passed
     busy = 100 * (1 - (idle_seconds() - idle_before) / passed)
@@ -93,7 +99,8 @@ async def run_outage(
     recovered = await agent.watcher.until(agent.all_healthy, RECOVERY_TIMEOUT_SECONDS)
     await asyncio.sleep(after_seconds)
     faults = {name: injected[labs.index(lab)] for name, lab in agent.clusters.items()}
-    return OutageResult(cpu, busy, memory, score(agent.pages(began), faults, kind.cause), recovered)
+    scored = score(agent.pages(began), faults, kind.cause)
+    return OutageResult(cpu, lasting, busy, memory, scored, recovered)
 
 
 def score(pages: Sequence[Line], faults: Mapping[str, Fault], cause: str) -> Score:

@@ -24,8 +24,8 @@ def page(after, cause, member="m2", incident="i1", cluster="c0"):
     ("pages", "paged", "diagnosed", "others", "met"),
     [
         pytest.param([page(2, FROZEN), page(3, FROZEN)], [2], [2], [], True, id="repeated"),
-        pytest.param([page(5, UNREACHABLE), page(10, FROZEN)], [5], [10], [], True, id="refined"),
-        pytest.param([page(6, FROZEN)], [6], [6], [], False, id="late page"),
+        pytest.param([page(5, UNREACHABLE), page(6, FROZEN)], [5], [6], [], True, id="refined"),
+        pytest.param([page(7, FROZEN)], [7], [7], [], False, id="late page"),
         pytest.param([page(1, UNREACHABLE), page(11, FROZEN)], [1], [11], [], False, id="late"),
         pytest.param([page(1, UNREACHABLE)], [1], [], [], False, id="never the right cause"),
         pytest.param([], [], [], [], False, id="silent"),
