@@ -281,6 +281,10 @@ bench-outage: $(VENV)/dev ## every cluster of a fleet loses a member (as root): 
 bench-scale: $(VENV)/dev ## what reading costs a cluster of 2.3 GB: BENCH="--keep DIRECTORY"
 	$(BIN)/python -m bench.scale $(BENCH)
 
+.PHONY: bench-width
+bench-width: $(VENV)/dev ## CPU and memory of each command and route: BENCH="--before COMMIT"
+	$(BIN)/python -m bench.width $(BENCH)
+
 .PHONY: bench-memory
 bench-memory: $(VENV)/dev ## an agent's memory over 45 minutes with outages (as root)
 	$(BIN)/python -m bench.capacity.memory $(BENCH)

@@ -35,10 +35,10 @@ def long_log(recording: str, seconds_apart: float = 0.02) -> Iterator[str]:
     ]
     draw = random.Random(1)
     for number, line in zip(count(), cycle(lines)):
-        yield _varied(line, START + timedelta(seconds=number * seconds_apart), draw) + "\n"
+        yield varied(line, START + timedelta(seconds=number * seconds_apart), draw) + "\n"
 
 
-def _varied(line: str, at: datetime, draw: random.Random) -> str:
+def varied(line: str, at: datetime, draw: random.Random) -> str:
     def stamp(old: re.Match[str]) -> str:
         return at.isoformat(old[2], "microseconds")[: 26 if old[3] else 19].replace("-", old[1])
 

@@ -1,0 +1,1 @@
+"""The CPU and memory of each command and each route, on a usual input and on a larger one."""
