@@ -49,9 +49,9 @@ def evaluated(state, seconds, polls=None, depth=Depth.AFFECTED):
         pytest.param({}, {2: SourceName.STATUS}, [0, 5, 10], id="a frequent poll"),
         pytest.param(
             {"depends_on": (SourceName.STATUS,)},
-            {2: SourceName.STATUS, 3: SourceName.METRICS},
-            [0, 2, 7],
-            id="only the sources that it declares",
+            {2: SourceName.STATUS, 3: SourceName.LOGS, 4: SourceName.METRICS},
+            [0, 2, 4, 9],
+            id="the sources that it declares, and scrapes",
         ),
         pytest.param(
             {"needs": (WAL_FSYNC,), "period": 8.0},

@@ -134,7 +134,10 @@ class Detector(Struct, frozen=True, dict=True):
         """Return the sources whose new readings make it run before its period is over."""
         declared = {*self.depends_on, *(one for signal in self.needs for one in signal.sources)}
         sources = frozenset(declared or set(SourceName) - FREQUENT_SOURCES)
-        return sources if self.period is None else sources - MEASURING_SOURCES
+        # Most detectors read more than they need, so each scrape counts for all without a period.
+        return (
+            sources | {SourceName.METRICS} if self.period is None else sources - MEASURING_SOURCES
+        )
 
     def due_at(self, window: Window, limits: Limits | None = None) -> float:
         """Return by when it must run again, if it has run now and gets no new input."""

@@ -9,7 +9,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
+from etcdscope.detect.detector import EVERY_EVALUATION, SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts.answers import failure_keys
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import responds
@@ -370,6 +370,7 @@ def _awaits_lists(inquiry: Inquiry) -> Iterator[float]:
 
 @detector(
     "member-list-stale",
+    period=EVERY_EVALUATION,
     undecided=_awaits_lists,
     needs=(MEMBER_LIST,),
     opens_after=2.0,
