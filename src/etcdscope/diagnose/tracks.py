@@ -9,10 +9,14 @@ from math import inf
 
 from msgspec import Struct
 
+from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.consensus.quorum import quorum_lost
 from etcdscope.detect.families.kubernetes.kubelets import node_leases_stale
+from etcdscope.detect.families.members.planned import member_stopped
+from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
+    ABSENT,
     ONE_INCIDENT_PER_CLUSTER,
     PAST_EVENTS,
     SYMPTOMS,
@@ -32,6 +36,8 @@ TWO_EVALUATIONS_SECONDS = 0.5
 # In an idle cluster, detector runs are further apart than this. The findings of the previous run
 # are assumed to have continued in between.
 PAUSE_SECONDS = 1.25
+# When the grace of a shutdown ends, its member is reported as missing within this time.
+STOP_HANDOVER_SECONDS = 15.0
 # A placeholder for findings that have no catalog entry, such as the report of a crashed detector.
 NO_DETECTOR = Detector("", lambda _, __: iter(()), "")
 
@@ -54,6 +60,7 @@ class Track(Struct, frozen=True):
 
     ``first_outage_at`` is when it was first seen together with a lost quorum.
     ``last_milder_at`` is when it was last seen while not critical.
+    ``stopped_at`` is when its member was shut down, if it continues that planned work.
     """
 
     finding: Finding
@@ -66,6 +73,7 @@ class Track(Struct, frozen=True):
     last_non_latent_at: float = -inf
     last_milder_at: float = 0.0
     first_outage_at: float = inf
+    stopped_at: float = inf
 
     @property
     def seconds(self) -> float:
@@ -155,11 +163,17 @@ def update_tracks(
             last_non_latent_at=before.last_non_latent_at if finding.latent else now,
             last_milder_at=now if finding.severity < Severity.CRITICAL else before.last_milder_at,
             first_outage_at=min(before.first_outage_at if since < now else inf, outage_at),
+            stopped_at=before.stopped_at if since < now else _stopped_at(finding, updated, now),
         )
     for finding in unobserved:
         old = tracks.get(finding.key)
         updated[finding.key] = replace(updated[finding.key], observed=old.observed if old else 0.0)
     return updated
+
+
+def _stopped_at(finding: Finding, tracks: Mapping[Key, Track], now: float) -> float:
+    stop = tracks.get((member_stopped.id, finding.subject)) if finding.detector in ABSENT else None
+    return stop.since if stop and now - stop.last <= STOP_HANDOVER_SECONDS else inf
 
 
 def _extend(track: Track, until: float) -> Track:
@@ -219,9 +233,17 @@ def group_by_root_cause(
 
 
 def _would_hide(root: Track, effect: Track, now: float, reported: Collection[Key]) -> bool:
-    """A cause that is over opens no incident, so it must not keep a critical symptom from one."""
-    is_forgotten = not root.present(now) and root.finding.key not in reported
-    return is_forgotten and effect.is_critical_symptom and effect.last == now
+    """A cause that is over opens no incident, so it must not keep a critical symptom from one.
+
+    In a Prometheus, an absence would explain failures for minutes after its end. But the requests
+    that it has failed are all in one scrape, and it takes two to show that most fail.
+    """
+    if not (effect.is_critical_symptom and effect.last == now):
+        return False
+    is_back = root.finding.detector in ABSENT and root.last < now
+    if is_back and effect.interval and effect.finding.detector == errors_rising.id:
+        return True
+    return not root.present(now) and root.finding.key not in reported
 
 
 def _root(
@@ -335,9 +357,12 @@ def _applies(explanation: Explanation, cause: Track, effect: Track, now: float) 
         if cause.finding.latent and not effect.finding.latent
         else cause.last
     )
+    # An API server has failed since its member's shutdown, and not since the end of the grace.
+    of_kubernetes = effect.finding.detector in KUBERNETES
+    began = min(cause.since, cause.stopped_at) if of_kubernetes else cause.since
     return (
         now - last <= explanation.within + scrape_skew
-        and max(effect.since, escalated_at) >= cause.since - before - scrape_skew
+        and max(effect.since, escalated_at) >= began - before - scrape_skew
         and (not explanation.only_past_effects or effect.last < cause.since)
         and effect.seconds <= explanation.max_effect_seconds
         and (

@@ -223,7 +223,9 @@ def _commits(window: Window, member: str, since: float) -> bool:
     index = RAFT_COMMIT if window.fresh(member, RAFT_COMMIT) else COMMITTED_INDEX
     # An agent that lacks CPU may have no two values from that time.
     commits = window.columns(member, index)
-    return len(set(commits.values[min(commits.first_from(since), len(commits) - 2) :])) > 1
+    first = min(commits.first_from(since), len(commits) - 2)
+    oldest = commits.first_from(since - max_read_age(window))
+    return len(set(commits.values[max(first, oldest) :])) > 1
 
 
 def _leader_must_do(window: Window, member: str) -> bool:
