@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from etcdscope.detect.facts.liveness import responds
-from etcdscope.detect.facts.scrapes import scraped_members
+from etcdscope.detect.facts.scrapes import rare_scrapes_hold, scraped_members
 from etcdscope.model.disruption import MOST, Requests
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, Code, code_of_counter
 from etcdscope.model.knowledge.version import version_of
@@ -375,13 +375,19 @@ def _run(window: Window, requests: Requests, by_member: Sequence[list[_Step]]) -
     from_onset = [_from_onset(steps, since) for steps in by_member]
     began = min(s.start for steps in from_onset for s in steps if s.failed and s.end > since)
     since_onset = [[step for step in steps if step.end > began] for steps in from_onset]
+    stated_share = max(share, min(map(_share, _pooled([*_batches(since_onset)])[:2])))
+    # A late agent's third scrape would come over a minute after the onset.
+    if until - first.end >= SILENCE_SECONDS and all(
+        rare_scrapes_hold(window, member) for member in scraped_members(window)
+    ):
+        share = stated_share
     return Failures(
         requests,
         began=max(began, first.start),
         until=until,
         failed=failed,
         share=share,
-        stated_share=max(share, min(map(_share, _pooled([*_batches(since_onset)])[:2]))),
+        stated_share=stated_share,
         key=by_key.most_common(1)[0][0],
         is_lasting=is_lasting and failed >= MIN_FAILURES,
         may_be_most=min(_share(batch, of_monitors) for batch in run[:2]) > MOST,
