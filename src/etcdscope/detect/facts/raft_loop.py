@@ -196,7 +196,9 @@ def _other_leader(window: Window, member: str, since: float) -> str:
     status_leaders = window.values(member, LEADER, over=window.now - since)
     if len(raft_leaders) > 1 or "" in raft_leaders or not raft_leaders.isdisjoint(status_leaders):
         return ""
-    return raft_leaders.pop()
+    # In an idle cluster, both Status polls may be from before an ordinary election.
+    known_since = raft[-1].at - window.held_seconds(member, RAFT_LEAD, raft[-1].value)
+    return raft_leaders.pop() if status[-1].at > known_since else ""
 
 
 def _missed_election_timeout(window: Window, member: str) -> bool:
