@@ -192,6 +192,11 @@ def _lacks_responsive_quorum(window: Window, for_seconds: float = 0.0) -> bool:
     return sum(not status(window, member).was_away(for_seconds) for member in up) < window.quorum
 
 
+def _waits_with_others(window: Window) -> bool:
+    """The silence of the only voter is no remainder of a lost quorum, but the fault itself."""
+    return len(window.voters) > 1 and _lacks_responsive_quorum(window)
+
+
 def _refused(window: Window, member: str) -> Iterator[Finding]:
     peer_port = port_state(window, member, "peer")
     refused = [t for t in window.targets_of(member).values() if t.failure is Failure.REFUSED]
@@ -428,7 +433,7 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.98 if state else 0.7 if slow else 0.92,
             variant="or-slow" if may_be_slow else "",
             # After a pause, Raft resumes at once, but etcd serves the queued clients first.
-            aftermath=_lacks_responsive_quorum(window),
+            aftermath=_waits_with_others(window),
         )
 
 
@@ -443,7 +448,7 @@ def _only_silent(window: Window, member: str) -> Finding:
             Alternative("member-down", 0.3, "it may be starting, and not reach its peers"),
             Alternative("file-descriptors-exhausted", 0.2, "it would accept no new client"),
         ),
-        aftermath=_lacks_responsive_quorum(window),
+        aftermath=_waits_with_others(window),
         variant=_UNPROVEN,
     )
 
@@ -471,7 +476,7 @@ def still_frozen(window: Window, member: str, evidence: Evidence) -> Finding:
         confidence=0.7,
         alternatives=(Alternative("member-down", 0.25, "its host may have failed since"),),
         caveat="its port is now silent too: its listen queue is full, or its host is down",
-        aftermath=_lacks_responsive_quorum(window),
+        aftermath=_waits_with_others(window),
         variant="" if is_freeze_proven(window, member) else _UNPROVEN,
     )
 
