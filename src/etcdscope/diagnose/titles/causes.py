@@ -31,7 +31,7 @@ TITLES: Final[dict[str, tuple[Effect, str]]] = {
     "member-frozen/unproven": (Effect.FEWER_MEMBERS, "{subject} does not answer"),
     "member-isolated": (Effect.FEWER_MEMBERS, "{subject} is cut off from the others"),
     "member-isolated/intermittent": (Effect.FEWER_MEMBERS, "{subject} is often without a leader"),
-    "member-isolated/unconfirmed": (Effect.FEWER_MEMBERS, "{subject} is cut off from the leader"),
+    "member-isolated/unconfirmed": (Effect.FEWER_MEMBERS, "{subject} does not hear the leader"),
     "member-unreachable": (Effect.UNNOTICED, "{subject} does not answer the monitor"),
     "member-restarting": (Effect.MAY_LOSE_MEMBER, "{subject} is restarting again and again"),
     "member-stopped": (Effect.FEWER_MEMBERS, "{subject} was shut down"),
