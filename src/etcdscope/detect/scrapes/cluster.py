@@ -12,6 +12,7 @@ from etcdscope.detect.facts.scrapes import (
     QUERY,
     RESTART_GRACE_SECONDS,
     claims_leadership,
+    failing_since,
     failing_target,
     has_no_leader,
     is_cluster_leaderless,
@@ -99,7 +100,12 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     # No election lasts for two scrapes. If all scraped voters have been leaderless for that long, a
     # failed scrape needs no confirmation by peers.
     all_leaderless = up and all(has_no_leader(window, m) for m in up)
-    unsure = [m for m in states.unsure if not (all_leaderless and failing_target(window, m))]
+    # A member that was cut off before those scrapes failed says nothing about their members.
+    seen_at = min((window.last_response_at(m) or 0.0 for m in up), default=0.0)
+    lost = [
+        m for m in states.unsure if failing_target(window, m) and failing_since(window, m) < seen_at
+    ]
+    unsure = [m for m in states.unsure if not (all_leaderless and m in lost)]
     # Members that die together are scraped at different moments. The first is not reported alone.
     durations = (
         *(seconds_unreached(window, m) for m in states.unavailable),
