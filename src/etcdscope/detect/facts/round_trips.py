@@ -17,6 +17,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.responses import delay_beyond_others
 from etcdscope.detect.facts.waits import waits
 from etcdscope.model.finding import Evidence
+from etcdscope.model.knowledge.thresholds import SLOW_REQUEST_SECONDS
 from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     PEER_RTT,
@@ -50,8 +51,13 @@ def quorum_wait_seconds(window: Window, member: str) -> float | None:
     """Return the minimum extra seconds that linearizable reads take over serializable ones."""
     local = dict(window.samples(member, SERIALIZABLE_SECONDS, over=ROUND_TRIP_LOOKBACK_SECONDS))
     reads = window.samples(member, LINEARIZABLE_SECONDS, over=ROUND_TRIP_LOOKBACK_SECONDS)
-    # A fast linearizable read is not paired with a serializable one, and counts as no wait.
-    pairs = [(seconds, local.get(at, seconds)) for at, seconds in reads]
+    # A fast linearizable read is not paired with a serializable one, and counts as no wait. A
+    # canary read is never paired, so a slow one is compared with the way to the member.
+    way = latency(window, member).upper_seconds
+    pairs = [
+        (seconds, local.get(at, way if seconds - way >= SLOW_REQUEST_SECONDS else seconds))
+        for at, seconds in reads
+    ]
     if len(pairs) < MIN_READ_SAMPLES:
         return None
     wait = min(linearizable - serializable for linearizable, serializable in pairs)
