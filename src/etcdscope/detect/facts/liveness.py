@@ -169,7 +169,7 @@ def silence_duration(window: Window, member: str) -> float:
         return window.now - window.began if seconds is None else seconds
     # After a canary read, the next poll is sent only once that is two round trips overdue.
     was_covered = silent_since(window, member) > (window.last_response_at(member) or window.began)
-    trips = 3 if was_covered else 1
+    trips = 3 if was_covered and not window.through_pod(member) else 1
     return max(unresponsive_seconds(window, member) - trips * travel_time(window, member), 0.0)
 
 

@@ -4,6 +4,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.agent_lag import punctual_seconds
+from etcdscope.model.reading import Failure
 from etcdscope.model.signal import RAFT_TERM, UNANSWERED_SECONDS
 from etcdscope.model.source import (
     FAST_POLL_SOURCES,
@@ -28,6 +29,10 @@ def silent_since(window: Window, member: str) -> float:
         return window.began
     at, unanswered = window.columns("", UNANSWERED_SECONDS, member).newest
     asked_at = at - unanswered if isinstance(unanswered, float) else -inf
+    raft = window.targets_of(member).get(SourceName.RAFTVARS)
+    if raft and raft.failure is Failure.UNSUPPORTED and raft.last_ok:
+        # A page that has gone is a response too, until Status is polled as often in its place.
+        responded_at = max(responded_at, min(raft.at, raft.since + CERTAIN_FAILURE_SECONDS))
     if heartbeat := window.targets_of(member).get(SourceName.HEARTBEAT):
         asked_at = max(asked_at, heartbeat.at + HEARTBEAT_SECONDS)
     return max(responded_at, asked_at - RAFT_POLL_SECONDS)
