@@ -5,6 +5,7 @@ The engine has the tasks and the inbox. The rules of ``scheduling`` say when eac
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 from functools import cached_property
@@ -118,6 +119,7 @@ class Engine:
         self._polls: dict[TargetKey, asyncio.Task[None]] = {}
         self._endpoints = PolledEndpoints(self.given)
         self._lag_recorded_at, self._recorded_lag = 0.0, 0.0
+        self._lag_samples = deque([0.0], maxlen=2)  # totals of the event loop's lag
         self._lag_while_awake = 0.0  # the total lag when the agent was last known to be running
 
     @property
@@ -166,7 +168,13 @@ class Engine:
         polls_take = MIN_RATIONED_PAUSE_SECONDS if awaits_silence else ROUND_SECONDS
         if seconds := self._turn.seconds_until_refreshed(polls_take):
             await self._clock.sleep(seconds)
+        if awaits_silence and (lag := self._recent_lag()):  # which does not count as silence
+            await self._clock.sleep(min(lag, MIN_RATIONED_PAUSE_SECONDS))
         await self._budget.wait_to_evaluate(priority_of(self.schedule, self._clock.now()))
+
+    def _recent_lag(self) -> float:
+        """Return the event loop's lag since the sample before the last one."""
+        return self._clock.late() - self._lag_samples[0]
 
     async def _take_turn(self) -> None:
         if self.schedule.profile is FLEET:
@@ -280,6 +288,7 @@ class Engine:
         if now - self._lag_recorded_at >= 0.8 or lag >= 0.1:
             self.receive(Observation(LOOP_LAG, lag), *self._agent_observations())
             self._lag_recorded_at, self._recorded_lag = now, total_lag
+            self._lag_samples.append(self._clock.late())
 
     def _record_requests(self) -> None:
         """Record how rarely the members of a fleet are asked, so that none seems silent."""
@@ -399,11 +408,11 @@ class Engine:
     def _enqueue(self, reading: Reading, previous: Reading | None) -> None:
         """Keep a reading for the next evaluation, which a state change brings forward."""
         self._inbox.append(reading)
-        if self._is_routine_hash(reading, previous):
+        if self._is_routine_hash(reading, previous) or self._is_expected_failure(reading):
             return
         window = self.state.window
         if not state_changed(window, (reading,)):
-            if not self._has_unusual_reading and reading.endpoint not in self.schedule.missing:
+            if not self._has_unusual_reading:
                 self._has_unusual_reading = is_unusual(window, previous, reading)
             return
         self._has_unusual_reading = True
@@ -413,9 +422,15 @@ class Engine:
         if reading.failure not in NON_TRIGGERING_FAILURES:
             self._suspect_fault()
 
+    def _is_expected_failure(self, reading: Reading) -> bool:
+        """A lost liveness connection is news even then: a frozen member has exited."""
+        is_poll = reading.failure in CONNECTION_FAILURES and reading.failure is not Failure.CLOSED
+        return is_poll and self.schedule.is_known_missing(reading.endpoint)
+
     def _is_routine_hash(self, reading: Reading, previous: Reading | None) -> bool:
         """Every hash is a new value. In a steady cluster, equal hashes wait for the next round."""
-        if reading.source is not SourceName.HASHES or not self.schedule.is_steady:
+        is_steady = self.schedule.is_steady_member(reading.endpoint)
+        if reading.source is not SourceName.HASHES or not is_steady:
             return False
         worked = previous is not None and previous.failure is None and reading.failure is None
         return worked and hashes_agree(self._inbox)

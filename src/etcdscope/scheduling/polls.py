@@ -288,7 +288,8 @@ def peer_status(schedule: ClusterSchedule, last: LastPoll, now: float) -> float 
 def steady_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
     """In a steady cluster, a covered member has a round only every STEADY_SCRAPE_SECONDS.
 
-    Outside a fleet, Status is polled more often, because it shows etcd's alarms.
+    So have the peers of a missing member in a fleet. Outside a fleet, Status is polled more often,
+    because it shows etcd's alarms.
     """
     if not (last.steady and schedule.is_steady_member(last.endpoint)):
         return None

@@ -12,7 +12,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.scheduling.activity import Activity
 from etcdscope.scheduling.overload import Overload
-from etcdscope.scheduling.profile import ROUND_MARGIN_SECONDS, SINGLE, Profile
+from etcdscope.scheduling.profile import FLEET, ROUND_MARGIN_SECONDS, SINGLE, Profile
 
 # A response is overdue this long after twice the target's usual response time.
 OVERDUE_SECONDS: Final = 0.25
@@ -161,7 +161,12 @@ class ClusterSchedule(Struct, frozen=True):
 
     def is_steady_member(self, endpoint: str) -> bool:
         """Other endpoints, such as those of API servers, keep their own intervals."""
-        return self.member(endpoint) is MemberPace.COVERED and self.is_steady
+        has_lost_member = self.profile is FLEET and bool(self.missing)
+        return self.member(endpoint) is MemberPace.COVERED and (has_lost_member or self.is_steady)
+
+    def is_known_missing(self, endpoint: str) -> bool:
+        """Return whether an incident of a rationed cluster says why polls of this member fail."""
+        return self.lacks_slot and endpoint in self.missing and endpoint in self.named
 
     def has_member(self, pace: MemberPace) -> bool:
         return pace in self.members.values()

@@ -117,10 +117,10 @@ class History:
 
         ``steady``: all is well, so that the evaluation may wait for a larger batch.
         """
-        wait = self._settings.steady_flush_seconds if steady else self._settings.flush_seconds
+        is_calm = steady and not events
+        wait = self._settings.steady_flush_seconds if is_calm else self._settings.flush_seconds
         with self._mutex:
-            due = -inf if events else self._loop.time() + wait
-            self._dropped += self._evaluations.add(cluster, evaluation, due)
+            self._dropped += self._evaluations.add(cluster, evaluation, self._loop.time() + wait)
             is_full = self._evaluations.is_full
             if events:
                 self._batch(cluster).events.extend(events)
