@@ -5,7 +5,6 @@ The engine has the tasks and the inbox. The rules of ``scheduling`` say when eac
 
 import asyncio
 import logging
-from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 from functools import cached_property
@@ -22,6 +21,7 @@ from etcdscope.model.source import FAST_POLL_SOURCES, FLEET_HEARTBEAT_SECONDS, S
 from etcdscope.monitoring.endpoints import PolledEndpoints
 from etcdscope.monitoring.guarded_poll import failed_by_bug, poll_once
 from etcdscope.monitoring.heartbeat import Heartbeats, Surprise
+from etcdscope.monitoring.lag_samples import LagSamples
 from etcdscope.monitoring.own_lag import with_ranges
 from etcdscope.monitoring.timers import Timers
 from etcdscope.monitoring.unanswered import Unanswered
@@ -51,9 +51,6 @@ STALL_SECONDS = 1.0
 # The first polls after a stall have their responses within this time, even from distant members.
 REFRESH_AFTER_STALL_SECONDS = 0.5
 PAUSE_AFTER_BUG_SECONDS = 1.0
-# Evaluations can be many seconds apart. The lag is sampled this often in between, because
-# the sum of many short lags would otherwise look like one stall.
-LAG_SAMPLE_SECONDS = 1.5
 
 Deliver = Callable[[Evaluation, Sequence[Event]], None]
 
@@ -118,8 +115,7 @@ class Engine:
         self._dropped: tuple[TargetKey, ...] = ()
         self._polls: dict[TargetKey, asyncio.Task[None]] = {}
         self._endpoints = PolledEndpoints(self.given)
-        self._lag_recorded_at, self._recorded_lag = 0.0, 0.0
-        self._lag_samples = deque([0.0], maxlen=2)  # totals of the event loop's lag
+        self._lag = LagSamples(clock, self._turn)
         self._lag_while_awake = 0.0  # the total lag when the agent was last known to be running
 
     @property
@@ -132,7 +128,7 @@ class Engine:
 
     async def run(self) -> None:
         """Poll and evaluate until cancelled."""
-        self._recorded_lag = self._clock.late()
+        self._lag.begin()
         with self._budget.including(self), closing(self._heartbeats):
             async with asyncio.TaskGroup() as group:
                 self._update_polls(group)
@@ -168,13 +164,9 @@ class Engine:
         polls_take = MIN_RATIONED_PAUSE_SECONDS if awaits_silence else ROUND_SECONDS
         if seconds := self._turn.seconds_until_refreshed(polls_take):
             await self._clock.sleep(seconds)
-        if awaits_silence and (lag := self._recent_lag()):  # which does not count as silence
+        if awaits_silence and (lag := self._lag.recent()):  # which does not count as silence
             await self._clock.sleep(min(lag, MIN_RATIONED_PAUSE_SECONDS))
         await self._budget.wait_to_evaluate(priority_of(self.schedule, self._clock.now()))
-
-    def _recent_lag(self) -> float:
-        """Return the event loop's lag since the sample before the last one."""
-        return self._clock.late() - self._lag_samples[0]
 
     async def _take_turn(self) -> None:
         if self.schedule.profile is FLEET:
@@ -273,22 +265,14 @@ class Engine:
         self._record_lag()
 
     def _sample_lag(self, now: float) -> None:
-        if now - self._lag_recorded_at <= LAG_SAMPLE_SECONDS:
-            return
-        if self.schedule.profile is FLEET or self.schedule.is_steady:
+        if self._lag.is_overdue(now) and (
+            self.schedule.profile is FLEET or self.schedule.is_steady
+        ):
             self._adapt_to_lag()
 
     def _record_lag(self) -> None:
-        """Record the lag once a second, and immediately if it exceeds 0.1 s.
-
-        To a cluster, the wait for its turn is the same as a late event loop.
-        """
-        now, total_lag = self._clock.now(), self._clock.late() + self._turn.waited()
-        lag = max(total_lag - self._recorded_lag, 0.0)
-        if now - self._lag_recorded_at >= 0.8 or lag >= 0.1:
+        if (lag := self._lag.take()) is not None:
             self.receive(Observation(LOOP_LAG, lag), *self._agent_observations())
-            self._lag_recorded_at, self._recorded_lag = now, total_lag
-            self._lag_samples.append(self._clock.late())
 
     def _record_requests(self) -> None:
         """Record how rarely the members of a fleet are asked, so that none seems silent."""
