@@ -13,6 +13,7 @@ from etcdscope.detect.facts.agent_lag import range_widths, timing_error, upper_e
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.liveness import silence_duration
 from etcdscope.model.knowledge.thresholds import SLOW_STEP_SECONDS
+from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     CONNECT_SECONDS,
     METRICS_SECONDS,
@@ -20,6 +21,7 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
     Signal,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Sample, Window, cached_per_window
 
 # etcd responds from memory in 1 to 3 ms. A slow disk, or a storm of lists, adds up to 34 ms.
@@ -56,7 +58,9 @@ def response_delay(window: Window, member: str) -> ResponseDelay | None:
     """Time /debug/vars, or else /metrics. Maintenance.Status can wait for the database."""
     if window.through_pod(member):
         return None
-    has_few = len(_ranges(window, member, RAFT_STATUS_SECONDS)) < MIN_RESPONSES
+    poll = window.targets_of(member).get(SourceName.RAFTVARS)
+    is_gone = poll is not None and poll.failure is Failure.UNSUPPORTED
+    has_few = is_gone or len(_ranges(window, member, RAFT_STATUS_SECONDS)) < MIN_RESPONSES
     has_scrapes = len(_ranges(window, member, METRICS_SECONDS)) >= MIN_RESPONSES
     # Scrapes have a longer timeout, so a very slow member may complete only those.
     if not (has_few and has_scrapes) and (delay := _delay(window, member, RAFT_STATUS_SECONDS)):
