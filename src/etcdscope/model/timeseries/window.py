@@ -232,8 +232,9 @@ class Window(Struct, frozen=True):
     @property
     def read_delay(self) -> float:
         """Return by how many seconds a member's heartbeats are further apart than usual."""
-        interval = self.columns("", READ_INTERVAL).newest.value
-        return interval - HEARTBEAT_SECONDS if isinstance(interval, float) else 0.0
+        at, interval = self.columns("", READ_INTERVAL).newest
+        is_current = at >= self.now - READ_INTERVAL.keep  # a reload may have ended the fleet
+        return interval - HEARTBEAT_SECONDS if is_current and isinstance(interval, float) else 0.0
 
     @property
     def through_prometheus(self) -> bool:
