@@ -614,6 +614,7 @@ def test_the_help_of_a_command_has_its_exit_codes(command, capsys):
         (["--help"], ["asyncio", "aiohttp", "grpc", "msgspec"]),
         (["check", "--help"], ["aiohttp", "grpc"]),
         (["explain", "member-down"], ["aiohttp", "grpc"]),
+        (["defrag", "--dry-run", "--endpoints", "127.0.0.1:1"], ["numpy", "apsw", "aiohttp"]),
         (["logs", "/dev/null"], ["aiohttp", "grpc", "asyncio"]),
         (
             ["check", "--endpoints", "127.0.0.1:1"],

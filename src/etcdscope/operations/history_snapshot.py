@@ -8,13 +8,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from etcdscope.backup.covering import SnapshotFile, covering_backup
 from etcdscope.backup.directory import BackupDirectory
 from etcdscope.backup.naming import cluster_of, snapshot_name
 from etcdscope.backup.results import BackupError, Progress
-from etcdscope.backup.save import save_one
 from etcdscope.backup.source_member import choose_member
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
@@ -25,6 +23,9 @@ from etcdscope.model.plan import ClusterState, Defragment, MemberFacts, Plan
 from etcdscope.model.text.formatting import elapsed, size
 from etcdscope.runbooks.preconditions import defragmentation_bytes
 from etcdscope.runtime.threads import in_thread
+
+if TYPE_CHECKING:
+    from etcdscope.backup.covering import SnapshotFile
 
 _READ_SECONDS: Final = 5.0
 _THROUGH_PODS: Final = "A snapshot needs a direct connection, and etcd is reached through its pods."
@@ -66,6 +67,8 @@ class HistorySnapshots:
         self, planned: HistoryCopy, cluster: ClusterState, seconds: float
     ) -> HistoryCopy:
         """Save and verify the planned snapshot, or leave no file. Errors: HistoryNotKeptError."""
+        from etcdscope.backup.save import save_one  # noqa: PLC0415 - it needs numpy
+
         clients, path, timeout = self._clients(), Path(planned.path), asyncio.timeout(seconds)
         try:
             if self.directory is None:
@@ -82,8 +85,10 @@ class HistorySnapshots:
             raise HistoryNotKeptError(f"{path.parent}: {reason_of(error)}.") from error
         return HistoryCopy(planned.path, *saved)
 
-    async def existing(self, cluster: ClusterState, revision: int) -> SnapshotFile | None:
+    async def existing(self, cluster: ClusterState, revision: int) -> "SnapshotFile | None":
         """Return a backup that covers a compaction. Errors: HistoryNotKeptError."""
+        from etcdscope.backup.covering import covering_backup  # noqa: PLC0415 - it needs numpy
+
         clients, places = self._clients(), [*self.backups]
         with suppress(HistoryNotKeptError):
             places.insert(0, self._directory())
