@@ -117,7 +117,7 @@ CASES: Final[dict[str, tuple[Case, ...]]] = {
         Command("backup verify {snapshot} --restore"),
         Command(
             "backup unpack {snapshot} restored --sha256 {sha256} --name m1"
-            " --initial-cluster m1=http://localhost:2380",
+            " --initial-cluster m1=http://localhost:2380 --initial-cluster-token new",
             "etcdutl snapshot restore {snapshot} --data-dir peer",
         ),
         Command("registry {snapshot}", "etcdutl snapshot status {snapshot}"),
@@ -175,7 +175,7 @@ CASES: Final[dict[str, tuple[Case, ...]]] = {
             inputs=_SILENCES,
         ),
         Request(f"DELETE {API}/silences/{{silence}}", inputs=_SILENCES),
-        Command("silence add member=m2 --for 1h -c Disk --agent {agent}", inputs=_SILENCES),
+        Command("silence add member=m2 --for 1h --comment Disk --agent {agent}", inputs=_SILENCES),
         Command("silence list --agent {agent}", inputs=_SILENCES),
         Command("silence expire s1 --agent {agent}", inputs=_SILENCES),
         Command("silence run member=m3 --for 1h --agent {agent} -- true", inputs=_SILENCES),

@@ -22,6 +22,7 @@ from etcdscope_lab.programs import RECIPES, find
 
 TIMEOUT_SECONDS: Final = 300.0
 REFRESH_SECONDS: Final = 5.0  # as in the web UI
+STILL_RUNNING: Final = 124  # the exit code of timeout(1)
 WRITE_TOKEN: Final = "token-of-the-benchmark"
 
 
@@ -144,7 +145,7 @@ async def _timed(subject: Subject, argv: Sequence[str], command: Command) -> Usa
     """GNU time measures, because the peak of a child of ours would include our own memory."""
     usage, output, errors = (subject.folder / name for name in ("usage", command.output, "errors"))
     timing = ("time", "--output", str(usage), "--format", "%U %S %M")
-    limit = ("timeout", "--preserve-status", str(command.seconds or TIMEOUT_SECONDS))
+    limit = ("timeout", str(command.seconds or TIMEOUT_SECONDS))
     with (
         output.open("wb") as printed,
         errors.open("wb") as complaints,
@@ -160,7 +161,8 @@ async def _timed(subject: Subject, argv: Sequence[str], command: Command) -> Usa
         )
         code = await running.wait()
     # A command that is not understood prints only a complaint, and has the code of a verdict.
-    if code not in command.codes or (code and not output.stat().st_size):
+    has_ended_well = code in command.codes and (code == 0 or output.stat().st_size)
+    if not (code == STILL_RUNNING if command.seconds else has_ended_well):
         text = (output.read_bytes() + errors.read_bytes()).decode(errors="replace")
         raise Failed(f"exit code {code}: {text[-500:].strip()}")
     user, system, peak_kib = map(float, usage.read_text().split()[-3:])

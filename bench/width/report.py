@@ -11,7 +11,7 @@ from bench.width.measuring import Usage
 
 THIS: Final = "this checkout"
 _PLUMBING: Final = re.compile(
-    r" --(agent|listen|sha256|name|initial-cluster|data-dir) \S+| --yes| -c \S+|\?a=\S+"
+    r" --(agent|comment|listen|sha256|name|initial-cluster(?:-token)?|data-dir) \S+| --yes|\?a=\S+"
 )
 
 
