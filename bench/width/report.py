@@ -59,8 +59,8 @@ def results(rows: Sequence[Row], versions: Sequence[str]) -> str:
             else _cell(usages[key], case)
             for key in columns
         ]
-        has_peer = isinstance(case, Command) and case.peer
-        beside = f"{label(case.peer)} {_cell(peer, case)}" if has_peer else ""
+        peer_words = case.peer if isinstance(case, Command) else None
+        beside = f"{label(peer_words)} {_cell(peer, case)}" if peer_words else ""
         lines.append([label(case.words), inputs, *cells, beside])
     return table(["CPU s / peak MB", "input", *head, "peer, on the larger input"], lines)
 

@@ -111,13 +111,13 @@ def undelete(
     connection = {"user": cluster.user and cluster.user.partition(":")[0]} | {
         name: getattr(cluster, name) for name in _CONNECTION_FLAGS
     }
-    to_etcd = {"namespace": cluster.namespace} | connection
+    to_etcd: dict[str, object] = {"namespace": cluster.namespace, **connection}
     if select.selection().names_objects:
         to_etcd["kubernetes"] = True
     save_flags = command_line((*_flag_words(to_etcd), *cluster.impersonation.flags))
     save = f"{SAVE_COMMAND} {save_flags}".strip()
     _require_source(from_revision, from_snapshot, since, save)
-    repeated = {
+    repeated: dict[str, object] = {
         "from_snapshot": from_snapshot,
         "identity": identity,
         "encryption_config": encryption_config,
@@ -125,7 +125,8 @@ def undelete(
         "reassign_addresses": reassign_addresses or None,
         "quota_backend_bytes": quota_backend_bytes,
         "etcd_namespace": cluster.namespace,
-    } | connection
+        **connection,
+    }
     request = UndeleteRequest(
         selection=_required(select.selection()),
         revision=from_revision,
