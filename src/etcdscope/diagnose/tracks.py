@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.families.agent.monitor import monitor_starved
 from etcdscope.detect.families.consensus.quorum import quorum_lost
 from etcdscope.detect.families.kubernetes.kubelets import node_leases_stale
 from etcdscope.detect.families.members.planned import member_stopped
@@ -38,6 +39,8 @@ TWO_EVALUATIONS_SECONDS = 0.5
 PAUSE_SECONDS = 1.25
 # When the grace of a shutdown ends, its member is reported as missing within this time.
 STOP_HANDOVER_SECONDS = 15.0
+# An agent that lacks CPU scrapes rarely, and may find a cause this much later than its symptom.
+LATE_SCRAPES_SECONDS = 30.0
 # A placeholder for findings that have no catalog entry, such as the report of a crashed detector.
 NO_DETECTOR = Detector("", lambda _, __: iter(()), "")
 
@@ -61,6 +64,7 @@ class Track(Struct, frozen=True):
     ``first_outage_at`` is when it was first seen together with a lost quorum.
     ``last_milder_at`` is when it was last seen while not critical.
     ``stopped_at`` is when its member was shut down, if it continues that planned work.
+    ``found_late``: the agent lacked CPU when it first saw the finding.
     """
 
     finding: Finding
@@ -74,6 +78,7 @@ class Track(Struct, frozen=True):
     last_milder_at: float = 0.0
     first_outage_at: float = inf
     stopped_at: float = inf
+    found_late: bool = False
 
     @property
     def seconds(self) -> float:
@@ -147,6 +152,7 @@ def update_tracks(
         }
     updated = _rekey_tracks(updated, [*findings, *unobserved], now, catalog)
     outage_at = now if any(finding.detector == quorum_lost.id for finding in findings) else inf
+    is_starved = any(finding.detector == monitor_starved.id for finding in findings)
     for finding in (*findings, *unobserved):
         before = updated.get(finding.key) or Track(finding, now, now, 0.0)
         # The evaluations of a lagging agent may be further apart than a finding's hold time.
@@ -164,6 +170,7 @@ def update_tracks(
             last_milder_at=now if finding.severity < Severity.CRITICAL else before.last_milder_at,
             first_outage_at=min(before.first_outage_at if since < now else inf, outage_at),
             stopped_at=before.stopped_at if since < now else _stopped_at(finding, updated, now),
+            found_late=before.found_late if since < now else is_starved,
         )
     for finding in unobserved:
         old = tracks.get(finding.key)
@@ -360,6 +367,8 @@ def _applies(explanation: Explanation, cause: Track, effect: Track, now: float) 
     # An API server has failed since its member's shutdown, and not since the end of the grace.
     of_kubernetes = effect.finding.detector in KUBERNETES
     began = min(cause.since, cause.stopped_at) if of_kubernetes else cause.since
+    if cause.found_late and effect.finding.detector in SYMPTOMS:
+        began -= LATE_SCRAPES_SECONDS
     return (
         now - last <= explanation.within + scrape_skew
         and max(effect.since, escalated_at) >= began - before - scrape_skew
