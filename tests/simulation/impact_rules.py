@@ -8,7 +8,7 @@ from math import inf
 from tests.simulation.candidates import all_scrapes_fail
 from tests.simulation.pages import is_planned
 from tests.simulation.run import Run
-from tests.simulation.service import ETCD, KUBERNETES
+from tests.simulation.service import CLIENT_TIMEOUT_SECONDS, ETCD, KUBERNETES
 from tests.simulation.truth import Kind
 from tests.virtual_time import T0
 
@@ -57,6 +57,7 @@ STOPPED = re.compile(
 )
 ERRORS = re.compile(r"\d+ % of the [\w -]+ failed for")
 SLOW = re.compile(r"typically (took|taken)|(is|was) slow to save changes")
+SLOW_FOR = re.compile(rf"or more for {_LENGTH}")
 LOST = re.compile(r"(scheduler|controller manager)(?= (?:and the controller manager )?lost)")
 UNAFFECTED = re.compile(r"not affected|unaffected")
 CANNOT_SAVE = re.compile(r"(etcd|Kubernetes) cannot save changes")
@@ -108,11 +109,19 @@ def _false_claims(run: Run, said: Statement) -> Iterator[str]:
     has_stopped = any(truth.service.during(name, *span) for name in [*truth.service.stops])
     if ERRORS.search(text) and not (has_stopped or _had(run, span, Kind.REQUESTS_FAIL)):
         yield "errors"
-    if SLOW.search(text) and not _had(run, span, *SLOWING):
+    if SLOW.search(text) and not (_had(run, span, *SLOWING) or _were_held_up(run, span, text)):
         yield "slow"
     exited = {name for at, name in truth.service.exits if at <= said.at}
     if {f"kube-{name.replace(' ', '-')}" for name in LOST.findall(text)} - exited:
         yield "leadership"
+
+
+def _were_held_up(run: Run, span: tuple[float, float], text: str) -> bool:
+    """Writes outlast a stop that is shorter than their timeout, and are then slow for so long."""
+    stops = (end - start for start, end in run.truth.service.during(ETCD, *span))
+    brief = [seconds for seconds in stops if seconds < CLIENT_TIMEOUT_SECONDS]
+    said = [_seconds(length) for length in SLOW_FOR.findall(text)]
+    return bool(said) and max(said) <= sum(brief) + ROUNDING_SECONDS * len(brief)
 
 
 def outages_have_their_true_times(run: Run) -> Violations:
