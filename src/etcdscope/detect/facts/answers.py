@@ -151,12 +151,15 @@ def failures(window: Window) -> tuple[Failures, ...]:
 
 def few_denied_reads(window: Window, member: str) -> float:
     """Return the denied reads a second, if they go on and are few enough to be health checks."""
-    steps = Measurements(window, member).steps(GRPC_ERRORS, _DENIED_READ, over=LOOKBACK_SECONDS)
-    denied = [step for step in steps if step.increase]
+    measured = Measurements(window, member)
+    denied = measured.increases(GRPC_ERRORS, _DENIED_READ, over=LOOKBACK_SECONDS)
     count = sum(step.increase for step in denied)
-    if len(denied) < 2 or count < MIN_FAILURES or steps[-1].end - denied[-1].end > SILENCE_SECONDS:
+    if len(denied) < 2 or count < MIN_FAILURES:
         return 0.0
-    rate = count / (steps[-1].end - denied[0].start)
+    latest = next(measured.steps_back(GRPC_ERRORS, _DENIED_READ, over=LOOKBACK_SECONDS))
+    if latest.end - denied[-1].end > SILENCE_SECONDS:
+        return 0.0
+    rate = count / (latest.end - denied[0].start)
     return rate if rate < HEALTH_CHECKS_PER_SECOND else 0.0
 
 

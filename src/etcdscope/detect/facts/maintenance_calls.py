@@ -16,8 +16,8 @@ def ever_requested(window: Window, member: str, method: str) -> bool:
 
 def requests_between(window: Window, member: str, method: str) -> list[tuple[float, float]]:
     """Return the start and end of each scrape interval in which the method was called."""
-    steps = Measurements(window, member).steps(GRPC_STARTED, f"{_SERVICE}/{method}")
-    return [(step.start, step.end) for step in steps if step.increase]
+    steps = Measurements(window, member).increases(GRPC_STARTED, f"{_SERVICE}/{method}")
+    return [(step.start, step.end) for step in steps]
 
 
 def recently_requested(window: Window, member: str, method: str) -> bool:

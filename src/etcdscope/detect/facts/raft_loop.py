@@ -4,6 +4,7 @@ WAL writes, ticks, messages to peers and the indexes of Maintenance.Status share
 (server/etcdserver/raft.go). /debug/vars is served by another goroutine and keeps responding.
 """
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import pairwise
 from math import ceil, floor, inf
@@ -62,23 +63,20 @@ def blocked_raft_loop(
     window: Window, member: str, min_seconds: float = RAFT_HANG_SECONDS
 ) -> BlockedRaftLoop | None:
     """Return the state of the member's raft loop if it has been blocked for long enough."""
-    latest = window.columns(member, RAFT_APPLIED).values[-3:]
-    if window.number(member, RAFT_APPLIED, within=1.5) is None or len(set(latest)) > 1:
+    if (applied := window.number(member, RAFT_APPLIED, within=1.5)) is None:
         return None
-    points = window.samples(member, RAFT_APPLIED)
-    applied = points[-1].value
-    advanced_at = next((p.at for p in reversed(points) if p.value != applied), points[0].at)
-    # A process that did not respond for a while, such as a frozen one, could not write either.
-    gaps = (old.at for old, new in pairwise(points) if new.at - old.at > STALL_GRACE_SECONDS)
-    counted_after = max((advanced_at, *gaps))
-    unchanged = [p for p in points if p.at > counted_after]
+    unchanged = _polls_without_progress(window, member)
     if not _polls_span(window, unchanged, min_seconds):
         return None
-    if (since := _without_fsync_since(window, member, unchanged[0].at)) is None:
+    if (since := _without_fsync_since(window, member, unchanged[0])) is None:
         return None
     # A disk may hang while it is idle. In that case the time counts from the next entry.
     ahead = [p for p in _commits(window, member, applied) if p.at >= since and p.value > applied]
-    waiting = ahead[-1].value - applied if _polls_span(window, ahead, min_seconds) else 0.0
+    waiting = (
+        ahead[-1].value - applied
+        if _polls_span(window, [p.at for p in ahead], min_seconds)
+        else 0.0
+    )
     waiting = waiting or _unsent_entries(window, member, applied, since)
     raft_leader = _other_leader(window, member, since)
     overdue = waiting or raft_leader or _missed_election_timeout(window, member)
@@ -87,8 +85,23 @@ def blocked_raft_loop(
     if _has_other_explanation(window, member, since):
         return None
     was_leader = window.string(member, LEADER, within=60.0) == member
-    may_be_older = points[0].value == applied and since == unchanged[0].at
+    may_be_older = (
+        window.columns(member, RAFT_APPLIED).values[0] == applied and since == unchanged[0]
+    )
     return BlockedRaftLoop(since, applied, waiting, raft_leader, was_leader, may_be_older)
+
+
+@cached_per_window
+def _polls_without_progress(window: Window, member: str) -> Sequence[float]:
+    """Return the times of the latest polls that have shown the same applied index."""
+    series = window.columns(member, RAFT_APPLIED)
+    times, values, first = series.times, series.values, len(series) - 1
+    # A process that did not respond for a while, such as a frozen one, could not write either.
+    while first > 0 and values[first] == values[-1]:
+        first -= 1
+        if times[first + 1] - times[first] > STALL_GRACE_SECONDS:
+            break
+    return times[bisect_right(times, times[first]) :]
 
 
 def _commits(window: Window, member: str, beyond: float) -> Sequence[Sample]:
@@ -111,11 +124,11 @@ def _has_other_explanation(window: Window, member: str, since: float) -> bool:
     )
 
 
-def _polls_span(window: Window, polls: Sequence[Sample], min_seconds: float) -> bool:
+def _polls_span(window: Window, polls: Sequence[float], min_seconds: float) -> bool:
     """Return whether at least three polls span the duration, not counting the agent's own lag."""
-    if len(polls) < 3 or polls[-1].at - polls[0].at < min_seconds - 0.5:
+    if len(polls) < 3 or polls[-1] - polls[0] < min_seconds - 0.5:
         return False
-    return window.now - polls[0].at >= min_seconds + longest_lag(window)
+    return window.now - polls[0] >= min_seconds + longest_lag(window)
 
 
 def _unsent_entries(window: Window, member: str, applied: float, since: float) -> float:
@@ -149,6 +162,7 @@ def _waits_for(window: Window, peer: str, leader_id: str, since: float) -> bool:
     return window.held_seconds(peer, RAFT_LEAD, leader_id) > window.now - since
 
 
+@cached_per_window
 def _ignores_heartbeats(window: Window, member: str, since: float) -> bool:
     """Return whether a follower hears its leader, but sends nothing back except keepalives.
 
@@ -163,10 +177,11 @@ def _ignores_heartbeats(window: Window, member: str, since: float) -> bool:
     if len(sent) < 2 or (seconds := sent[-1].at - sent[0].at) < RAFT_HANG_SECONDS:
         return False
     keepalives = sent[-1].value - sent[0].value
+    if not _only_keepalives_sent(sent):
+        return False
     received = window.samples(member, PEER_RECEIVED_BYTES, leader_id, over=over)
     return (
         keepalives >= KEEP_ALIVE_BYTES * floor(seconds / KEEP_ALIVE_INTERVAL_SECONDS)
-        and _only_keepalives_sent(sent)
         and len(received) == len(sent)
         and all(new.value > old.value for old, new in pairwise(received))
         and received[-1].value - received[0].value > 2 * keepalives
@@ -201,6 +216,7 @@ def _other_leader(window: Window, member: str, since: float) -> str:
     return raft_leaders.pop() if status[-1].at > known_since else ""
 
 
+@cached_per_window
 def _missed_election_timeout(window: Window, member: str) -> bool:
     """Return whether the member keeps an old leader or candidacy beyond two election timeouts."""
     listed = window.member(member)
@@ -219,6 +235,7 @@ def _missed_election_timeout(window: Window, member: str) -> bool:
     return stale_seconds > overdue
 
 
+@cached_per_window
 def _without_fsync_since(window: Window, member: str, since: float) -> float | None:
     """Return since when no fsync has completed, as far as scrapes show. None if they go on.
 

@@ -129,6 +129,12 @@ class Measurements(Struct, frozen=True, gc=False):
             if since <= (start := times[last - 1]) < times[last]:
                 yield Growth(start, times[last], _increase(values[last - 1], values[last]))
 
+    def increases(self, signal: Signal, key: str = "", *, over: float = inf) -> list[Growth]:
+        """Return the steps in which the counter grew. Most counters of rare events have none."""
+        if not self.increase(signal, key, over=over):
+            return []
+        return [step for step in self.steps(signal, key, over=over) if step.increase]
+
     def recent_steps(self, signal: Signal, key: str = "") -> tuple[Growth, ...] | Unknown:
         """Return at least two steps that cover ``SUSTAINED_GROWTH_SECONDS``, newest first."""
         return _recent_steps(self.window, self.id, signal, key)

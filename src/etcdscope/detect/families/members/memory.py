@@ -95,22 +95,17 @@ def memory_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _oom_kill_time(window: Window, member: str) -> float | None:
     """Return when the kernel killed this etcd for lack of memory, if that was recent."""
-    steps = observed(window, member).steps(OOM_KILLS, HOST, over=KILL_LOOKBACK_SECONDS)
-    for begin, end, kills in reversed(steps):
-        if kills:
-            ran_until = (
-                window.now if responds(window, member) else window.last_response_at(member) or 0.0
-            )
-            recent = ran_until - end < REPORT_AFTER_RESTART_SECONDS
-            crashed = _crashed_between(
-                window, member, begin - KILL_TOLERANCE_SECONDS, end + KILL_TOLERANCE_SECONDS
-            )
-            return (
-                end
-                if recent and crashed and not _exited_by_itself(window, member, begin, end)
-                else None
-            )
-    return None
+    if not (
+        kills := observed(window, member).increases(OOM_KILLS, HOST, over=KILL_LOOKBACK_SECONDS)
+    ):
+        return None
+    begin, end, _ = kills[-1]
+    ran_until = window.now if responds(window, member) else window.last_response_at(member) or 0.0
+    recent = ran_until - end < REPORT_AFTER_RESTART_SECONDS
+    crashed = _crashed_between(
+        window, member, begin - KILL_TOLERANCE_SECONDS, end + KILL_TOLERANCE_SECONDS
+    )
+    return end if recent and crashed and not _exited_by_itself(window, member, begin, end) else None
 
 
 def _exited_by_itself(window: Window, member: str, begin: float, end: float) -> bool:
