@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from statistics import median
 
-from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
+from etcdscope.detect.detector import EVERY_EVALUATION, SLOW_PERIOD_SECONDS, detector
 from etcdscope.detect.facts import agent_lag
 from etcdscope.detect.facts.apiservers import kubernetes_only_reasons
 from etcdscope.detect.facts.liveness import responds
@@ -44,6 +44,7 @@ FIRST_RESPONSE_SECONDS = 5.0
 
 @detector(
     "monitor-starved",
+    period=EVERY_EVALUATION,
     # etcdscope promises detection within two seconds. Above late_share, it polls less often.
     limits={
         "info": 0.5,
@@ -93,6 +94,7 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "monitor-paused",
+    period=EVERY_EVALUATION,
     # CPU starvation causes repeated delays of only a few seconds, which stay below these.
     limits={"info": 10.0, "warning": 60.0},
     momentary=True,
