@@ -112,14 +112,15 @@ async def history(stage: Stage) -> None:
     await lab.fault("flap", "follower", stop_s=FROZEN_SECONDS, run_s=RUNNING_SECONDS)
     await asyncio.sleep(began[long] + HISTORY_SECONDS * (long - short) - 1.0 - time.time())
     await begin(short)
-    await asyncio.sleep(began[short] + HISTORY_SECONDS * short - time.time())
+    # The end of the first freeze that all agents see, even if the last ones were slow to start.
+    to_next_freeze = (first_freeze - began[short]) % (FROZEN_SECONDS + RUNNING_SECONDS)
+    frozen_at = began[short] + to_next_freeze + FROZEN_SECONDS - 1.0
+    await asyncio.sleep(max(began[short] + HISTORY_SECONDS * short, frozen_at + 2.0) - time.time())
     await lab.heal()
     ended = time.time()
     for (version, scale), subject in stage.subjects.items():
         shutil.copyfile(subject.folder / "recording", subject.folder / "copy")
         stage.seconds[version, scale] = ended - began[scale]
-    almost_thawed = first_freeze + FROZEN_SECONDS - 1.0
-    frozen_at = ended - (ended - almost_thawed) % (FROZEN_SECONDS + RUNNING_SECONDS)
     for subject in stage.subjects.values():
         assert subject.agent
         subject.values |= {"frozen_at": f"{frozen_at:.1f}", "chart": "wal-fsync-p99"}
