@@ -133,10 +133,18 @@ def test_a_steady_delay_is_bad_service_from_half_a_second(usual, service):
 
 @pytest.mark.parametrize(
     ("pattern", "service"),
-    [(".ss.s.", "unknown"), ("..s.x.s.", "unknown"), (".x.s.x.", "badly"), ("...sssss", "badly")],
+    [
+        (".ss.s.", "unknown"),
+        ("..s.x.s.", "unknown"),
+        (".x.s.x.", "badly"),
+        ("...sssss", "badly"),
+        ("sss", "badly"),
+    ],
 )
 def test_a_few_stalls_of_a_distant_member_may_be_lost_packets_on_the_way(pattern, service):
     distant = reads(pattern, 0.12) | {SERIALIZABLE_SECONDS: 0.12, CONNECT_SECONDS: 0.12}
+    if "." not in pattern:  # a stall needs an earlier read for comparison
+        distant[LINEARIZABLE_SECONDS] = ago((30, 0.12), (2.1, 0.42), (1.1, 0.42), (0.1, 0.42))
 
     assert status(cluster(distant), "m3").service == service
 

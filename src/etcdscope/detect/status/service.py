@@ -186,19 +186,19 @@ def _judge_reads(window: Window, member: str, reads: Sequence[Read]) -> ServiceS
     # A single stretch that is over was one event, such as an election.
     goes_on = len(stretches) > 1 or (reads[-1].bad and not stretches[0][0].failed)
     if goes_on and sum(map(len, stretches)) >= BAD_READS:
-        if _may_be_own_path(window, member, [read for read in reads if read.bad]):
+        if _may_be_own_path(window, member, reads):
             return ServiceSince(Service.UNKNOWN)
         return ServiceSince(Service.BADLY, stretches[0][0].at)
     return ServiceSince(Service.UNKNOWN if all(read.failed for read in reads) else Service.WELL)
 
 
-def _may_be_own_path(window: Window, member: str, bad: Sequence[Read]) -> bool:
+def _may_be_own_path(window: Window, member: str, reads: Sequence[Read]) -> bool:
     """Return whether a few lost packets on the way to a distant member explain the stalls."""
-    way = latency(window, member)
+    way, bad = latency(window, member), [read for read in reads if read.bad]
     retransmitted = MIN_RETRANSMIT_SECONDS + 3 * way.upper_seconds - way.min_seconds
     return (
         way.min_seconds >= DISTANT_SECONDS
-        and len(bad) < LATEST_READS / 2
+        and len(bad) < min(len(reads), LATEST_READS / 2)  # a late agent has only a few reads
         and sum(read.failed or read.seconds > retransmitted for read in bad) < FAILED_READS
     )
 
