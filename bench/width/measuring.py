@@ -39,7 +39,6 @@ class Failed(Exception):
 @dataclass(frozen=True)
 class Agent:
     pid: int
-    url: str
     http: aiohttp.ClientSession
 
     async def get(self, path: str) -> Any:  # noqa: ANN401
@@ -90,7 +89,7 @@ async def serving(subject: Subject, *flags: str) -> AsyncIterator[Agent]:
         process(*argv) as running,
         aiohttp.ClientSession(url, headers={"Authorization": f"Bearer {WRITE_TOKEN}"}) as http,
     ):
-        subject.agent = Agent(running.pid, url, http)
+        subject.agent = Agent(running.pid, http)
         await subject.agent.get("/api/v1/clusters")
         yield subject.agent
 
