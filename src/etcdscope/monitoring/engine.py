@@ -104,7 +104,7 @@ class Engine:
         self._is_shown = shown
         self._budget = budget or ProcessBudget()
         self._timers = Timers(clock, ClusterSchedule(profile(), phase))
-        self._turn = Turn(self._budget.turns)
+        self._turn = Turn(self._budget.turns, clock.late)
         self._unanswered = Unanswered()
         self._heartbeats = Heartbeats(
             heartbeat, clock, self._timers, self._unanswered, self._on_heartbeat, self._on_surprise

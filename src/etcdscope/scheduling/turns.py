@@ -23,8 +23,9 @@ URGENT_TURN_SECONDS: Final = 2.0
 IDLE_TEST_SECONDS, IDLE_SECONDS = 0.001, 0.008
 # An urgent turn begins before the routine ones that have waited for less than a round.
 URGENCY_FACTOR: Final = 4.0
-# If other processes take the CPU, no timer is punctual. Turns then begin at this interval.
-MAX_PAUSE_SECONDS: Final = 0.05
+# If other processes take the CPU, no timer is punctual. One turn then begins for each such span.
+MAX_PAUSE_SECONDS: Final = 0.1
+MAX_TURNS_AT_ONCE: Final = 10
 
 
 class TurnQueue:
@@ -49,20 +50,27 @@ class TurnQueue:
     def _begin_next(self, paused_at: float, tested_at: float) -> None:
         now = asyncio.get_running_loop().time()
         is_idle = now - tested_at <= IDLE_SECONDS
-        if is_idle or now - paused_at >= MAX_PAUSE_SECONDS:
+        if turns := max(
+            min(int((now - paused_at) / MAX_PAUSE_SECONDS), MAX_TURNS_AT_ONCE), is_idle
+        ):
             paused_at = now
-            while self._waiting and not heapq.heappop(self._waiting)[2]():
-                pass
+        while turns and self._waiting:
+            *_, begin = heapq.heappop(self._waiting)
+            turns -= begin()
         self._is_running = bool(self._waiting)
         if self._waiting:
             self._test_idleness(paused_at)
 
 
 class Turn:
-    """The turn of one cluster, which all its polls and its evaluation share."""
+    """The turn of one cluster, which all its polls and its evaluation share.
 
-    def __init__(self, queue: TurnQueue) -> None:
-        self._queue = queue
+    ``lag``: returns the total lag of the event loop. It neither shortens a turn nor counts as a
+    wait for one.
+    """
+
+    def __init__(self, queue: TurnQueue, lag: Callable[[], float] = float) -> None:
+        self._queue, self._lag = queue, lag
         self._begun = asyncio.Event()
         self._began_at = -inf
         self._asked_at = self._due = inf
@@ -70,7 +78,7 @@ class Turn:
 
     async def take(self, urgency: Urgency) -> None:
         """Return once it is this cluster's turn, which it may be already."""
-        now = asyncio.get_running_loop().time()
+        now = self._now()
         lasts = URGENT_TURN_SECONDS if urgency.is_of_missing_member else TURN_SECONDS
         if not self.is_awaited:
             if now - self._began_at < lasts:
@@ -97,17 +105,20 @@ class Turn:
 
     def seconds_until_refreshed(self, seconds: float) -> float:
         """Return how much is left of so many seconds after a late turn has released its polls."""
-        elapsed = asyncio.get_running_loop().time() - self._began_at
+        elapsed = self._now() - self._began_at
         return max(seconds - elapsed, 0.0) if self._last_wait else 0.0
 
+    def _now(self) -> float:
+        return asyncio.get_running_loop().time() - self._lag()
+
     def _lateness(self) -> float:
-        return max(asyncio.get_running_loop().time() - self._asked_at - MAX_PAUSE_SECONDS, 0.0)
+        return max(self._now() - self._asked_at - MAX_PAUSE_SECONDS, 0.0)
 
     def _begin(self) -> bool:
         if not self.is_awaited:
             return False
         self._last_wait = self._lateness()
         self._waited += self._last_wait
-        self._began_at, self._asked_at, self._due = asyncio.get_running_loop().time(), inf, inf
+        self._began_at, self._asked_at, self._due = self._now(), inf, inf
         self._begun.set()
         return True
