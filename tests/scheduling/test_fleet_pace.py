@@ -88,3 +88,10 @@ def test_a_healthy_cluster_that_waits_for_its_turns_has_no_fault_and_says_that_t
         "ok",
         "unknown",
     }
+
+
+def test_a_starved_agent_of_a_fleet_names_both_members_of_a_lost_quorum():
+    result = rationed("12s lag=3s", "20s m2 killed", "50s m3 frozen", "80s end")
+
+    last = [event.incident for event in result.events if event.incident][-1]
+    assert last.summary == "Quorum lost: 2 of 3 members are unreachable (m2 and m3)"

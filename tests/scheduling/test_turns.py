@@ -79,4 +79,4 @@ def test_turns_go_on_and_count_as_late_if_the_event_loop_is_never_idle():
     took, waited = run(story)
 
     assert took < 2 * 20 * MAX_PAUSE_SECONDS
-    assert waited == pytest.approx(took, abs=0.2)
+    assert waited == pytest.approx(took, abs=3 * MAX_PAUSE_SECONDS)

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from etcdscope.detect.facts.agent_lag import may_poll_less
 from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.status.cluster import failing_voters, no_member_serves_well
 from etcdscope.detect.status.members import statuses
 from etcdscope.detect.status.vitals import is_unproven, no_apiserver_serves
@@ -51,7 +52,13 @@ def service_level(
 
 def undecided_voters(window: Window) -> list[str]:
     """Return the voters whose reads prove neither a fault nor health, since the agent runs late."""
-    return [m.id for m in window.voters if may_poll_less(window) and is_unproven(window, m.id)]
+    voter_ids = [m.id for m in window.voters] if may_poll_less(window) else []
+    return [m for m in voter_ids if is_unproven(window, m) or _is_not_asked_yet(window, m)]
+
+
+def _is_not_asked_yet(window: Window, member: str) -> bool:
+    not_asked = statuses(window)[member].indication is Indication.NOT_ASKED
+    return not_asked and not is_out_of_reach(window, member)
 
 
 def _is_accepted(window: Window, member: str, accepted: Sequence[Incident]) -> bool:

@@ -9,6 +9,7 @@ from msgspec import Struct, field
 
 from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.facts.agent_lag import may_poll_less, punctual_seconds
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.scrapes import unscraped_members
@@ -69,6 +70,8 @@ from etcdscope.model.timeseries.window import Window
 
 # Once members respond, the detectors find an ongoing fault again within this time.
 REDETECT_SECONDS = 5.0
+# A late agent scrapes so rarely that it needs this much time in which it is punctual.
+LATE_REDETECT_SECONDS = 30.0
 # A cluster that has not responded at all is reported as unknown after this time.
 FIRST_VERDICT_SECONDS = 2.0
 # An unknown state is reported only after this time, by which an election has either finished or
@@ -251,8 +254,9 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
     runbooks, render = _renderer(window, state, results.findings, news, scope.depth)
     context = _context(window, state, render)
     catalog = {d.id: d for d in detectors}
-    visible = bool(window.members) or not missing_evidence(window)
-    before = state.tracking if visible else _hold_restored_incidents(state.tracking, now)
+    before = (
+        state.tracking if _can_redetect(window) else _hold_restored_incidents(state.tracking, now)
+    )
     before, closed = close_incidents(window, before)
     found = with_load(window, before.tracks, without_closed(window, results.findings))
     findings, blind, recovering = present_faults(window, before, found, catalog)
@@ -287,8 +291,15 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
     return new, closed + events + blind_spot_events
 
 
+def _can_redetect(window: Window) -> bool:
+    """Return whether a member has responded, and a late agent has had time for its scrapes."""
+    if may_poll_less(window) and punctual_seconds(window, window.began) < LATE_REDETECT_SECONDS:
+        return False
+    return bool(window.members) or not missing_evidence(window)
+
+
 def _hold_restored_incidents(tracking: Tracking, now: float) -> Tracking:
-    """Keep the incidents of the previous run open until a member responds."""
+    """Keep the incidents of the previous run open until the detectors can find them again."""
     held = (
         replace(incident, hold_until=max(incident.hold_until, now + REDETECT_SECONDS))
         if incident.phase is Phase.RESTORED

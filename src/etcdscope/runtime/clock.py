@@ -111,7 +111,7 @@ class SystemClock:
 
     def _awake_seconds(self) -> float:
         """Return for how long the thread has run or waited to run since the last call, if known."""
-        if (now := time.monotonic()) - self._asked_kernel_at < _ASK_KERNEL_SECONDS:
+        if (now := _uptime()) - self._asked_kernel_at < _ASK_KERNEL_SECONDS:
             return 0.0
         self._asked_kernel_at = now
         times = cpu_time() if self._is_late else None

@@ -22,6 +22,7 @@ from etcdscope.model.incident import (
 )
 from etcdscope.model.public.retrospect import lasted, present_outage_since
 from etcdscope.model.runbook import AlternativeSteps, outline
+from etcdscope.model.status import Condition
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import (
     certainty,
@@ -401,7 +402,11 @@ def _state(verdict: Verdict, *, explained: bool) -> str:
     term = f" (term {verdict.term})" if verdict.term else ""
     name = member_name(verdict.leader, verdict.names)
     has_leader = any((s.name, s.state) == ("quorum", "good") for s in verdict.vital_signs)
-    leaderless = "no leader" if verdict.voters and not has_leader else "leader unknown"
+    is_seen = any(member.condition == Condition.LEADERLESS for member in verdict.members)
+    is_unproven = verdict.level is Level.WARNING and not is_seen
+    leaderless = (
+        "leader unknown" if has_leader or is_unproven or not verdict.voters else "no leader"
+    )
     leads = f"leader {name}{term}" if verdict.leader else leaderless
     # Followers notice after the election timeout, about a second, that their leader is gone.
     if condition := down_members(verdict).get(verdict.leader):

@@ -16,4 +16,5 @@ def test_a_read_proves_the_quorum_until_the_next_one_is_due(lag, age, proven):
 
     missing = missing_evidence(window({**members, "": {LOOP_LAG: lag}}))
 
-    assert missing == ("" if proven else "no member completes a linearizable read")
+    late = "etcdscope itself runs late, and has no recent read through any member"
+    assert missing == ("" if proven else late if lag else "no member completes a linearizable read")

@@ -5,7 +5,7 @@ The absence of findings is not enough, because detectors also report nothing whe
 
 from collections import Counter
 
-from etcdscope.detect.facts.agent_lag import READ_MAX_AGE_SECONDS, max_read_age
+from etcdscope.detect.facts.agent_lag import READ_MAX_AGE_SECONDS, max_read_age, may_poll_less
 from etcdscope.detect.facts.apiservers import any_apiserver_ready, kubernetes_only_reasons
 from etcdscope.detect.facts.leader import leader_reported_by
 from etcdscope.detect.facts.liveness import responds
@@ -39,7 +39,7 @@ def _missing_from_members(window: Window) -> str:
     if not up:
         return "no member answers"
     if _reads_fail(window, up):
-        return "no member completes a linearizable read"
+        return _why_no_read(window, up)
     reported = {member: _leader_seen_by(window, member) for member in up}
     # The leader confirms every linearizable read with a quorum, which etcdscope need not reach.
     if any(reported[m] != "" and last_read_succeeded(window, m) for m in up):
@@ -81,6 +81,14 @@ def _reads_fail(window: Window, members: list[str]) -> bool:
     since = max((read.at - READ_MAX_AGE_SECONDS for read in reads if read.value == 0), default=0.0)
     since = max(since, window.now - max_read_age(window))
     return bool(reads) and not any(read.value == 1 and read.at > since for read in reads)
+
+
+def _why_no_read(window: Window, members: list[str]) -> str:
+    """A late agent may only have sent none."""
+    failed = any(window.columns(m, LINEARIZABLE_OK).newest.value == 0 for m in members)
+    if failed or not may_poll_less(window):
+        return "no member completes a linearizable read"
+    return "etcdscope itself runs late, and has no recent read through any member"
 
 
 def _may_read(window: Window, member: str) -> bool:
