@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Final
 
-from etcdscope.detect.facts.agent_lag import last_pause
+from etcdscope.detect.facts.agent_lag import READ_MAX_AGE_SECONDS, last_pause
 from etcdscope.detect.service import apiservers, clients, controllers, members
 from etcdscope.model.disruption import (
     CONTROLLER,
@@ -22,6 +22,7 @@ from etcdscope.model.disruption import (
 )
 from etcdscope.model.finding import CLUSTER
 from etcdscope.model.records import replace
+from etcdscope.model.signal import LINEARIZABLE_OK
 from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS
 from etcdscope.model.timeseries.window import Window
 
@@ -189,7 +190,15 @@ def _gap(window: Window, before: ServiceRecord) -> tuple[float, float] | None:
     if has_restarted or window.now - before.until > MAX_GAP_SECONDS + 3 * window.interval:
         return before.until, window.now
     pause = None if window.through_prometheus else last_pause(window, before.until, PAUSE_SECONDS)
-    return pause and (max(pause[0], before.until), pause[1])
+    if pause is None:
+        return None
+    # A late agent may not have looked for a while before it stopped altogether.
+    over = window.now - before.until
+    reads = (
+        read for m in window.voters for read in window.samples(m.id, LINEARIZABLE_OK, over=over)
+    )
+    served_at = max((at for at, ok in reads if ok and at <= pause[0]), default=before.until)
+    return max(min(pause[0], served_at + READ_MAX_AGE_SECONDS), before.until), pause[1]
 
 
 def _continues(one: Disruption, sign: Disruption) -> bool:
