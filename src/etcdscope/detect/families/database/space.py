@@ -9,7 +9,7 @@ from etcdscope.detect.causality import (
     on_any_subject,
     on_same_subject,
 )
-from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector, without_none
+from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.database import member_quota_forecast, merge_findings
 from etcdscope.detect.facts.keyspace import top_resource_evidence
 from etcdscope.detect.facts.old_revisions import (
@@ -279,7 +279,6 @@ RECENTLY_FREED_SECONDS = 600.0
 
 @detector(
     "db-fragmented",
-    period=SLOW_PERIOD_SECONDS,
     needs=(DB_BYTES, DB_IN_USE_BYTES, QUOTA_BYTES),
     # A file is fragmented if less than half is in use and its free pages reach 5 % of the quota,
     # which for the default quota is etcd-mixin's 100 MB. etcd reuses free pages, so they matter
@@ -350,7 +349,6 @@ _QUOTAS_DIFFER = "quotas-differ"
 
 @detector(
     "db-size-uneven",
-    period=SLOW_PERIOD_SECONDS,
     needs=(DB_BYTES, DB_IN_USE_BYTES, QUOTA_BYTES),
     # One full member stops writes in the whole cluster, so the largest file is a warning above half
     # of its quota, however small the others are.
