@@ -64,7 +64,7 @@ def test_an_outage_names_a_member_whose_fault_has_no_incident():
     members = (member("m1", condition="isolated"), member("m2", condition="stalled"), member("m3"))
     chat = told_verdict(Monitor(), Verdict(Level.CRITICAL, "", members=members)).sees(20, HUNG)
 
-    assert wording.summary(chat.messages[0]) == "disk-hung m2. Also: m1 is cut off from the leader."
+    assert wording.summary(chat.messages[0]) == "disk-hung m2. Also: m1 does not hear the leader."
 
 
 @pytest.mark.parametrize(
