@@ -20,7 +20,7 @@ from etcdscope.model.disruption import (
     ServiceRecord,
     Witness,
 )
-from etcdscope.model.finding import CLUSTER
+from etcdscope.model.finding import CLUSTER, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LINEARIZABLE_OK
 from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS
@@ -149,7 +149,10 @@ class _Draft:
         if one.affected.kind == "member":
             return members.served_again_at(self._window, one) or one.until
         # The whole works again as soon as one of its parts does.
-        parts = (part.until for part in self._ended if part.blocks_writes and _is_part(part, one))
+        parts = [part.until for part in self._ended if part.blocks_writes and _is_part(part, one)]
+        if not parts and one.affected == CLUSTER:  # a restarted agent has had no list of members
+            each = (replace(one, affected=Subject.member(m.id)) for m in self._window.voters)
+            parts = [at for part in each if (at := members.served_again_at(self._window, part))]
         return max(min(min(parts, default=one.until), self._confirmed_until(one)), one.began)
 
     def _confirmed_until(self, whole: Disruption) -> float:
