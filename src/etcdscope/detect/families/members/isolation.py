@@ -45,6 +45,8 @@ from etcdscope.model.timeseries.window import Window
 
 # Within this time, vote requests or keepalives have shown which of a member's links are cut.
 COUNT_SECONDS = 12.0
+# A late agent waits this long for scrapes that show the links, and then names the candidates.
+LATE_WAIT_SECONDS = 5.0
 
 
 @detector(
@@ -181,7 +183,7 @@ def _reaches_nobody(window: Window, member: str, loss: NotFollowing) -> bool:
     if all(links.direction(member, peer).is_silent for peer in followers):
         return True
     if is_late:
-        return not is_within_election(window, leader_id, loss)
+        return loss.seconds >= LATE_WAIT_SECONDS and not is_within_election(window, leader_id, loss)
     can_wait = is_within_election(window, leader_id, loss) or any(
         observed(window, peer).awaits_scrape(loss.first_seen_at + IN_FLIGHT_SECONDS)
         for peer in followers
