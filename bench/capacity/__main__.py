@@ -33,6 +33,7 @@ from statistics import median
 from typing import Final
 
 from bench.capacity.fleet import (
+    SPEC,
     WARM_UP_SECONDS,
     NotHealthyError,
     fleet_agent,
@@ -42,6 +43,7 @@ from bench.capacity.fleet import (
 from bench.capacity.outage import ZONE_FAULTS, OutageResult, ZoneFault, run_outage
 from bench.markdown import by_cause, outcome, row, table
 from bench.monitors import HERE, baseline, process
+from etcdscope.model.records import replace
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.process_usage import resident_mb
@@ -137,7 +139,7 @@ class Benchmark:
 
 async def run(before: Path | None, options: argparse.Namespace) -> bool:
     prefix, passed = reserve_agent_core(), True
-    async with real_clusters(options.real) as labs:
+    async with real_clusters(options.real, replace(SPEC, tls=not options.no_tls)) as labs:
         benchmark = Benchmark(labs, prefix, options)
         print(table(COLUMNS, ()))
         for size in options.clusters:
@@ -156,6 +158,7 @@ def main() -> int:
     add("--clusters", type=int, nargs="+", default=[63], help="sizes of the fleet")
     add("--before", metavar="COMMIT", help="put this commit through the same outages")
     add("--real", type=int, default=3, help="real clusters behind the names")
+    add("--no-tls", action="store_true", help="run the clusters without TLS")
     add("--faults", nargs="*", choices=ZONE_FAULTS, default=["killed", "frozen"])
     add("--half-core", nargs="*", choices=ZONE_FAULTS, default=[], help="faults under overload")
     add("--seconds", type=float, default=50.0, help="of each outage")

@@ -41,11 +41,11 @@ log = logging.getLogger(__name__)
 # Seconds until a failed cluster is retried; doubled after each failure.
 FIRST_RETRY_SECONDS: Final = 2.0
 MAX_RETRY_SECONDS: Final = 60.0
-# The next cluster starts once so many short sleeps in a row were hardly late, or after a second.
+# The next cluster starts once so many short sleeps in a row were hardly late, or after a while.
 LAG_SAMPLES: Final = 4
 LAG_SAMPLE_SECONDS: Final = 0.02
 MAX_LAG_RATIO: Final = 0.3
-MAX_START_DELAY_SECONDS: Final = 1.0
+MAX_START_DELAY_SECONDS: Final = 2.0
 # Seconds between two reports to the outbox that a cluster is still evaluated.
 REPORT_INTERVAL_SECONDS: Final = 5.0
 

@@ -203,7 +203,9 @@ class Heartbeats:
         measured, lag = self._clock.now() - sent_at, self._clock.held_up() - self._held_when_sent
         self._unanswered.responded(endpoint, sent_at + measured)
         self._on_reading(with_ranges(beat.expected.reading(sent_at, measured), lag))
-        took, thresholds = lower_end(measured, lag), beat.thresholds
+        # In a fleet even a short lag is deducted: it would end the heartbeats of many clusters.
+        in_fleet, thresholds = self._timers.schedule.profile is FLEET, beat.thresholds
+        took = measured - lag if in_fleet else lower_end(measured, lag)
         beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0
         if took > thresholds.single or beat.slow_replies >= SLOW_REPLIES_IN_A_ROW:
             self._end([endpoint], Surprise.SLOW)

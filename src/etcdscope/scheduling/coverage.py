@@ -5,6 +5,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.facts.agent_lag import may_poll_less
 from etcdscope.detect.facts.leader import leader
 from etcdscope.diagnose.step import State
 from etcdscope.model.knowledge.thresholds import MAX_UNAPPLIED_ENTRIES
@@ -42,7 +43,10 @@ def heartbeat_endpoints(
 
 
 def _rests_on_heartbeat(schedule: ClusterSchedule, state: State, now: float) -> bool:
-    """Return whether the cluster has been unchanged for a while, and needs no frequent polls."""
+    """Return whether the cluster has been unchanged for a while, and needs no frequent polls.
+
+    The late agent of a fleet does not wait, because those polls would keep it late.
+    """
     profile, activity = schedule.profile, schedule.activity
     explained = schedule.pace is ClusterPace.RATIONED and not activity.unexplained
     if (schedule.suspects_fault and not explained) or schedule.missing or state.reported is None:
@@ -52,7 +56,8 @@ def _rests_on_heartbeat(schedule: ClusterSchedule, state: State, now: float) -> 
     uncovered_at = -inf if profile is FLEET and schedule.single_delay else schedule.uncovered_at
     changed_at = max(activity.unchanged_since(profile), uncovered_at)
     is_start = profile is FLEET and changed_at < state.window.began + profile.first_cover_after
-    if now - changed_at < profile.cover_after and not is_start:
+    must_save = profile is FLEET and may_poll_less(state.window)
+    if now - changed_at < profile.cover_after and not (is_start or must_save):
         return False
     found = {finding.detector for finding in state.judged.findings}
     if any(_needs_frequent_polls(d) for d in state.detectors if d.id in found):

@@ -136,12 +136,12 @@ def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float |
     A failure still gets one poll of every source that has a fast interval. During a fault, their
     intervals count as at most FAULT_INTERVAL_SECONDS, because a certificate may be the cause.
     Reads show whether clients are served, so they keep their rate during a fault, and one follows
-    at once when a heartbeat ends.
+    at once when a heartbeat ends. In a fleet they always keep it, or no heartbeat could begin.
     """
     if schedule.overload.slowdown == 1.0 or last.source in _NEVER_SLOWED:
         return None
     in_doubt = schedule.pace is ClusterPace.FAST or last.started < schedule.uncovered_at
-    if last.source is SourceName.PROBE and in_doubt:
+    if last.source is SourceName.PROBE and (in_doubt or schedule.profile is FLEET):
         return None
     interval = last.intervals.interval
     if last.intervals.fast_interval:
@@ -265,6 +265,8 @@ def slowed_down(schedule: ClusterSchedule, last: LastPoll, now: float) -> float 
     if schedule.overload.slowdown == 1.0 or last.source in _NEVER_SLOWED:
         return None
     covered = schedule.member(last.endpoint) is MemberPace.COVERED
+    if last.source is SourceName.PROBE and schedule.profile is FLEET and not covered:
+        return None
     interval = _covered(schedule, last) if covered else _usual(schedule, last)
     at = last.started + max(schedule.overload.slowdown * last.intervals.interval, interval)
     return max(at, steady_member(schedule, last, now) or at)
