@@ -212,9 +212,17 @@ class Heartbeats:
         elif not beat.slow_replies:
             self._timers.report(endpoint, MemberEvent.HEARTBEAT_REPLIED)
 
-    def _on_deadline(self) -> None:
-        """The event loop reads its sockets before it runs timers, so the lag delays no reply."""
+    def _on_deadline(self, *, is_final: bool = False) -> None:
+        """The event loop reads its sockets before it runs timers, so the lag delays no reply.
+
+        A pause may have held back the requests. In a fleet, that would alarm many clusters at once.
+        """
         self._deadline = None
+        was_paused = self._clock.held_up() - self._held_when_sent > OVERDUE_SECONDS
+        if was_paused and not is_final and self._timers.schedule.profile is FLEET:
+            again = partial(self._on_deadline, is_final=True)
+            self._deadline = asyncio.get_running_loop().call_later(OVERDUE_SECONDS, again)
+            return
         self._end([e for e, b in self._beats.items() if b.sent_at is not None], Surprise.OVERDUE)
 
     def _end(self, endpoints: Collection[str], surprise: Surprise) -> None:
