@@ -44,7 +44,7 @@ def test_wrong_agents_end_the_start(agent: Agent, cluster: Cluster, says: str) -
 
 @pytest.mark.parametrize(
     ("asked", "clusters", "count"),
-    [(None, 300, 1), (4, 300, 4), (4, 2, 2), ("auto", 100, 1), ("auto", 101, 2), ("auto", 700, 4)],
+    [(None, 300, 1), (4, 300, 4), (4, 2, 2), ("auto", 40, 1), ("auto", 41, 2), ("auto", 300, 4)],
 )
 def test_number_of_workers(asked, clusters, count, monkeypatch):
     monkeypatch.setattr("os.sched_getaffinity", lambda _: {0, 1, 2, 3})

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 # A slow core keeps up if this many clusters fail together (docs/benchmarks.md). More workers than
 # that requires would only take memory.
-CLUSTERS_PER_WORKER = 100
+CLUSTERS_PER_WORKER = 40
 
 
 def workers_for(
