@@ -11,7 +11,7 @@ from statistics import median
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.agent_lag import upper_ends
+from etcdscope.detect.facts.agent_lag import may_poll_less, upper_ends
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.responses import delay_beyond_others
@@ -52,12 +52,12 @@ def quorum_wait_seconds(window: Window, member: str) -> float | None:
     local = dict(window.samples(member, SERIALIZABLE_SECONDS, over=ROUND_TRIP_LOOKBACK_SECONDS))
     reads = window.samples(member, LINEARIZABLE_SECONDS, over=ROUND_TRIP_LOOKBACK_SECONDS)
     # A fast linearizable read is not paired with a serializable one, and counts as no wait. A
-    # canary read is never paired, so a slow one is compared with the way to the member.
+    # canary read is never paired, so a slow one is compared with the way to the member. That of a
+    # late agent proves no wait: nothing shows how long the member itself took.
     way = latency(window, member).upper_seconds
-    pairs = [
-        (seconds, local.get(at, way if seconds - way >= SLOW_REQUEST_SECONDS else seconds))
-        for at, seconds in reads
-    ]
+    is_punctual = not may_poll_less(window)
+    slow = {at for at, seconds in reads if is_punctual and seconds - way >= SLOW_REQUEST_SECONDS}
+    pairs = [(seconds, local.get(at, way if at in slow else seconds)) for at, seconds in reads]
     if len(pairs) < MIN_READ_SAMPLES:
         return None
     wait = min(linearizable - serializable for linearizable, serializable in pairs)
