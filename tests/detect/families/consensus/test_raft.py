@@ -1,7 +1,7 @@
 """Raft's progress: what waits or fails, and who does not catch up."""
 
 import pytest
-from tests.detect.windows import Ago, Signals, ago, found, window
+from tests.detect.windows import NOW, Ago, Signals, ago, found, window
 
 from etcdscope.detect.families.consensus.raft import (
     apply_lag,
@@ -10,6 +10,7 @@ from etcdscope.detect.families.consensus.raft import (
     read_index_slow,
     snapshot_storm,
 )
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -26,6 +27,7 @@ from etcdscope.model.signal import (
     SNAPSHOT_SENDS,
     SNAPSHOTS_SENT,
 )
+from etcdscope.model.status import MemberStatus
 
 
 @pytest.mark.parametrize(
@@ -67,6 +69,21 @@ def test_proposals_fail_when_their_counter_grows(
     failed: object, expected: list[tuple[str, str]]
 ) -> None:
     assert found(proposals_failing, window({"m1": {PROPOSALS_FAILED: failed}})) == expected
+
+
+@pytest.mark.parametrize(
+    ("recovered", "expected"),
+    [
+        pytest.param(25.0, [], id="an outage that is long over explains them"),
+        pytest.param(10.0, [("m1", "warning")], id="they belong to an outage that has just ended"),
+        pytest.param(60.0, [("m1", "warning")], id="they began after the outage"),
+    ],
+)
+def test_failed_writes_in_a_rare_scrape(recovered: float, expected: list[tuple[str, str]]) -> None:
+    seen = window({"m1": {PROPOSALS_FAILED: ago((31, 100.0), (1, 142.0))}})
+    before = MemberStatus(at=NOW - 0.5, responds=True, impaired_at=NOW - recovered)
+
+    assert found(proposals_failing, replace(seen, statuses={"m1": before})) == expected
 
 
 @pytest.mark.parametrize(
