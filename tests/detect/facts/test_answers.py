@@ -2,7 +2,7 @@
 
 import pytest
 from tests.detect.scrapes import counter_of
-from tests.detect.windows import ago, window
+from tests.detect.windows import ago, was_away, window
 
 from etcdscope.detect.facts.answers import failures, requests_may_fail
 from etcdscope.model.signal import (
@@ -80,6 +80,24 @@ def test_the_other_agent_of_a_pair_is_no_client(partner_polls, of_clients, expec
     found = failures(window({"m1": scrapes, "": {PARTNER_POLLS: partner_polls}}))
 
     assert {one.requests.value: round(one.share, 2) for one in found} == expected
+
+
+def test_the_calls_before_a_members_absence_do_not_dilute_the_failures():
+    def scrapes(*counts):
+        """Each has its age, and the writes and failures so far."""
+        return {
+            METRICS_SECONDS: ago(*((age, 0.01) for age, _, _ in counts)),
+            GRPC_HANDLED: {"OK": ago(*((age, calls - failed) for age, calls, failed in counts))},
+            GRPC_STARTED: {"etcdserverpb.KV/Put": ago(*((age, n) for age, n, _ in counts))},
+            GRPC_ERRORS: {"etcdserverpb.KV/Put/Internal": ago(*((age, n) for age, _, n in counts))},
+        }
+
+    m1 = scrapes((11, 0.0, 0.0), (6, 100.0, 80.0), (1, 200.0, 160.0))
+    m2 = scrapes((41, 0.0, 0.0), (36, 100.0, 0.0), (6, 150.0, 0.0), (1, 250.0, 80.0))
+
+    (found,) = failures(was_away(window({"m1": m1, "m2": m2}), "m2", since=36, until=6))
+
+    assert found.share == pytest.approx(0.8)
 
 
 def lasting_failures(steps, signals):

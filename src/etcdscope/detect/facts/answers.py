@@ -227,9 +227,10 @@ def _call_steps(window: Window, member: str, requests: Requests) -> list[_Step]:
         k: _increases(window, member, GRPC_ERRORS, k)
         for k in failure_keys(window, member, requests)
     }
-    result = []
+    result: list[_Step] = []
     for span in sorted({span for series in (*started, *errors.values()) for span in series}):
         if _spans_an_absence(window, member, *span):
+            result.clear()
             continue
         calls = sum(series.get(span, 0.0) for series in started)
         failed = {key: series[span] for key, series in errors.items() if series.get(span)}
@@ -242,11 +243,8 @@ def _call_steps(window: Window, member: str, requests: Requests) -> list[_Step]:
 
 
 def _spans_an_absence(window: Window, member: str, start: float, end: float) -> bool:
-    """The first scrape after a long pause counts calls from before it, which say nothing of now.
-
-    In a Prometheus that step stays, since the failures would else pass for effects of the pause.
-    """
-    if window.through_prometheus or (one := window.statuses.get(member)) is None:
+    """The first scrape after a long pause counts calls from before it, which say nothing of now."""
+    if (one := window.statuses.get(member)) is None:
         return False
     away = one.absence.away
     return min(end, away.until) - max(start, away.since) > SILENCE_SECONDS
