@@ -301,3 +301,25 @@ def test_a_large_fleet_is_written_in_long_batches_although_other_writes_are_freq
 
     assert early <= 10  # until it is known to be a fleet, a write takes every cluster
     assert in_the_end - early == 50
+
+
+def test_a_value_that_changes_all_the_time_is_not_written_with_each_part_of_a_fleet(tmp_path):
+    def stored():
+        with closing(apsw.Connection(str(tmp_path / FILE))) as connection:
+            return connection.execute("SELECT data FROM memory WHERE key = 'revision'").get
+
+    async def story():
+        versions = set()
+        async with History.open(tmp_path) as history:
+            for number in range(500):
+                history.append(str(number % 50), evaluation(CLOCK.now()), steady=True)
+                history.persist("0", "revision", number, promptly=False)
+                await asyncio.sleep(0.3)
+                versions.add(stored())
+            await asyncio.sleep(StoreSettings().steady_flush_seconds)
+            return versions - {None}, await history.archive.recall("0", "revision")
+
+    versions, last = in_virtual_time(story())
+
+    assert len(versions) <= 150 / StoreSettings().steady_flush_seconds
+    assert last == 499

@@ -15,8 +15,8 @@ from etcdscope.model.protocols import Evaluation
 _FEW_CLUSTERS: Final = 10
 # From this share of the limit on, everything is written, long before any evaluation is dropped.
 _FULL_SHARE: Final = 0.25
-# A write also takes the clusters that are due within this time.
-_EARLY_SECONDS: Final = 2.0
+# A write also takes the clusters that are due within this time, since each commit costs pages.
+_EARLY_SECONDS: Final = 4.5
 
 
 @dataclass(slots=True)

@@ -59,6 +59,8 @@ class History:
         self._evaluations = EvaluationBuffer(settings.waiting_values)
         self._batches: dict[str, Batch] = {}
         self._memory: dict[tuple[str, str], Any] = {}
+        self._deferred: dict[tuple[str, str], bytes] = {}  # values that change all the time
+        self._deferred_due = inf
         self._records: dict[str, ServiceRecord] = {}  # as they were last passed to the writer
         self._unconfirmed: dict[str, ServiceRecord] = {}  # what no write has stored of them
         self._recalled: dict[str, Mapping[str, Any]] = {}  # of the previous run, by key
@@ -136,7 +138,7 @@ class History:
 
     def _plan_next_write(self) -> None:
         with self._mutex:
-            due = self._evaluations.due
+            due = min(self._evaluations.due, self._deferred_due)
         if due < inf:
             self._schedule.within(max(due - self._loop.time(), 0.0))
 
@@ -168,12 +170,18 @@ class History:
             self._batch(cluster).setups.append(setup)
 
     def persist(self, cluster: str, key: str, value: object, *, promptly: bool = True) -> None:
-        """Save a value within a second, or else with the next batch."""
+        """Save a value within a second, or else as late as the evaluations of a steady cluster."""
         data = ledger.packed(value)
         self._memory[cluster, key] = value
+        wait = _PROMPT_SECONDS if promptly else self._settings.steady_flush_seconds
         with self._mutex:
-            self._batch(cluster).memory[key] = data
-        self._schedule.within(_PROMPT_SECONDS if promptly else self._settings.steady_flush_seconds)
+            if promptly:
+                self._deferred.pop((cluster, key), None)
+                self._batch(cluster).memory[key] = data
+            else:
+                self._deferred[cluster, key] = data
+                self._deferred_due = min(self._deferred_due, self._loop.time() + wait)
+        self._schedule.within(wait)
 
     async def recall(self, cluster: str, key: str) -> Made:
         if (cluster, key) in self._memory:
@@ -218,10 +226,12 @@ class History:
 
     def _write(self, now: float) -> bool:
         with self._mutex:
-            batches, self._batches = self._batches, {}
             waiting, self._written_at = self._evaluations.take(self._loop.time()), now
-            if self._evaluations.due == inf:
+            if takes_all := self._evaluations.due == inf:
                 self._all_written_at = now
+            if takes_all or self._loop.time() >= self._deferred_due - _PROMPT_SECONDS:
+                self._add_deferred()
+            batches, self._batches = self._batches, {}
             for cluster, batch in batches.items():
                 before = self._unconfirmed.get(cluster)
                 self._unconfirmed[cluster] = (
@@ -241,6 +251,11 @@ class History:
         if self._failing_since is None:
             self._unconfirmed = {}
         return self._failing_since is None
+
+    def _add_deferred(self) -> None:
+        for (cluster, key), data in self._deferred.items():
+            self._batch(cluster).memory[key] = data
+        self._deferred, self._deferred_due = {}, inf
 
     def _tidy(self, interrupted: Callable[[], bool]) -> None:
         try:
