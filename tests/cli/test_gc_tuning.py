@@ -39,3 +39,24 @@ def test_garbage_is_collected_for_as_long_as_there_is_some(
         runner.run(agent())
 
     assert moments == collections
+
+
+def test_a_fleet_whose_windows_fill_is_not_stopped_again_and_again():
+    moments = []
+
+    async def agent():
+        loop = asyncio.get_running_loop()
+        began = loop.time()
+
+        def run():
+            moments.append(round(loop.time() - began))
+            loop.passed += 1
+            return 0
+
+        collect_all(run, lambda: round(1000 + 20 * (loop.time() - began)))
+        await asyncio.sleep(100)
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        runner.run(agent())
+
+    assert moments == [10, 86]

@@ -19,7 +19,8 @@ NEVER: Final = 1_000_000
 # All objects are collected after so many seconds, at least and at most.
 OFTEN, SELDOM = 5.0, 600.0
 # Early, if the memory has grown by this factor; and again, if that found more objects than this.
-GROWN: Final = 1.15
+# An outage also fills the windows, so a fleet's long collection waits for more growth.
+GROWN, GROWN_PER_SECOND = 1.15, 1.0
 WORTHWHILE: Final = 500
 # But only after so many times its duration: a long collection makes polls fail, which leaves more.
 PAUSE: Final = 100
@@ -58,14 +59,15 @@ def collect_all(run: Callable[[], int], memory: Callable[[], int]) -> None:
     """Call `run`, which returns how many objects it found, whenever that is due."""
     loop = asyncio.get_running_loop()
 
-    def look(due: float, before: int) -> None:
-        if loop.time() >= due or memory() > GROWN * before:
+    def look(due: float, most_memory: float) -> None:
+        if loop.time() >= due or memory() > most_memory:
             began, found = loop.time(), run()
-            due = began + (PAUSE * (loop.time() - began) if found > WORTHWHILE else SELDOM)
-            before = memory()
-        loop.call_later(OFTEN, look, due, before)
+            took = loop.time() - began
+            due = began + (PAUSE * took if found > WORTHWHILE else SELDOM)
+            most_memory = (GROWN + GROWN_PER_SECOND * took) * memory()
+        loop.call_later(OFTEN, look, due, most_memory)
 
-    look(loop.time() + SELDOM, memory())
+    look(loop.time() + SELDOM, GROWN * memory())
 
 
 def _resident() -> int:
