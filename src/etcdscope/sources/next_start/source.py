@@ -56,6 +56,8 @@ class NextStartSource:
         settles: bool,
     ) -> None:
         self._settles = settles
+        # An agent would otherwise repeat its handshakes once it has read the certificates.
+        self._first = (*_FIRST, SourceName.CERTIFICATE) if settles else _FIRST
         self._unread = unread
         self._window = window
         self._security = security
@@ -72,7 +74,7 @@ class NextStartSource:
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
         for _ in range(0 if self._work else _HOST_WAIT_STEPS):
-            if any(name in _FIRST for name, _ in self._unread()):
+            if any(name in self._first for name, _ in self._unread()):
                 await asyncio.sleep(_HOST_WAIT_SECONDS)
         if self._work is None or self._work.done():
             self._work = asyncio.create_task(self._current(at))
