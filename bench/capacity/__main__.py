@@ -6,7 +6,8 @@
 Three real clusters of three members, with mutual TLS and a light load, stand behind all names. Each
 name is polled and evaluated separately. The agent runs `serve` with a data directory, and cannot
 see the members' processes. It has the first core, and all else the others. If those are
-fully busy in an outage, etcd was late too, and the delays are not the agent's alone.
+fully busy in an outage, etcd was late too, and the delays are not the agent's alone. The requests
+of the load show whether etcd has really stalled under the polls of so many names.
 
 Each fault hits the same member of every cluster, after the warm-up time has passed in health. The
 goal: every cluster has the right cause within 6 s, and there is no other page until the warm-up
@@ -55,7 +56,8 @@ COLUMNS: Final = (
     "agent", "clusters", "state", "CPU, % of a core", "the same while the fault lasts",
     "etcd's cores, % busy", "RSS, MB",
     "paged: clusters; median; slowest", "right cause: clusters; median; slowest",
-    "provisional causes", "other pages", "goal",
+    "provisional causes", "other pages",
+    "etcd's own stalls after the fault: requests; median; slowest", "goal",
 )  # fmt: skip
 
 
@@ -82,6 +84,7 @@ def outage_cells(result: OutageResult, *, met: bool) -> tuple[str, ...]:
         summary(score.cause_delays),
         by_cause(score.provisional),
         by_cause(score.other_pages),
+        summary(result.stalls),
         outcome(met=met) + ("" if result.recovered else "; not all resolved"),
     )
 
@@ -112,6 +115,7 @@ class Benchmark:
                 "",
                 "",
                 by_cause(pages),
+                "",
             )
             print(row((label, size, "healthy", *cells, outcome(met=passed))), flush=True)
             for name in options.faults:

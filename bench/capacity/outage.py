@@ -14,6 +14,8 @@ from etcdscope_lab.process_usage import cpu_seconds, idle_seconds, resident_mb
 
 RECOVERY_TIMEOUT_SECONDS: Final = 60.0
 CAUSE_GOAL_SECONDS: Final = 6.0
+# A request of the lab's own load has stalled if it took this long.
+STALL_SECONDS: Final = 0.2
 # The cost of a lasting fault is measured after this time, in which it is named and settles.
 LASTING_AFTER_SECONDS: Final = 20.0
 
@@ -68,6 +70,8 @@ class OutageResult:
     """The agent's CPU during the fault, the use of etcd's cores, and the agent's RSS at the end.
 
     ``lasting_cpu_percent``: from LASTING_AFTER_SECONDS on, or None if the fault ended sooner.
+    ``stalls``: the seconds of the load's slow requests after the fault. Each real cluster gets the
+    polls of many names, which can make it really slow.
     """
 
     cpu_percent: float
@@ -76,6 +80,7 @@ class OutageResult:
     memory_mb: float
     score: Score
     recovered: bool
+    stalls: Sequence[float]
 
 
 async def run_outage(
@@ -96,11 +101,14 @@ async def run_outage(
     busy = 100 * (1 - (idle_seconds() - idle_before) / passed)
     memory = resident_mb(agent.pid)
     await asyncio.gather(*(lab.heal() for lab in labs))
+    healed = time.time()
     recovered = await agent.watcher.until(agent.all_healthy, RECOVERY_TIMEOUT_SECONDS)
     await asyncio.sleep(after_seconds)
     faults = {name: injected[labs.index(lab)] for name, lab in agent.clusters.items()}
     scored = score(agent.pages(began), faults, kind.cause)
-    return OutageResult(cpu, lasting, busy, memory, scored, recovered)
+    requests = (one for lab in labs if lab.load for one in lab.load.requests())
+    stalls = [took for sent, took in requests if sent > healed and took > STALL_SECONDS]
+    return OutageResult(cpu, lasting, busy, memory, scored, recovered, stalls)
 
 
 def score(pages: Sequence[Line], faults: Mapping[str, Fault], cause: str) -> Score:
