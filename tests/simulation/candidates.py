@@ -39,7 +39,7 @@ _CANDIDATES = (
     # The exit code does not say who has sent SIGKILL.
     Candidates(lambda _: True, "by another process, or by the kubelet", (Kind.CRASHED,)),
     # The only member that can be asked shows only that nothing arrives from another.
-    Candidates(_has_one_url, "is down, frozen or cut off", (Kind.FROZEN, *_CUT)),
+    Candidates(_has_one_url, "is down, frozen or cut off", (Kind.STOPPED, Kind.FROZEN, *_CUT)),
     Candidates(_has_one_url, r"^Quorum lost, or \w+ is cut off", _CUT),
 )
 

@@ -19,7 +19,11 @@ from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach, unasked_majority
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.detect.facts.shutdown import may_be_draining
+from etcdscope.detect.facts.shutdown import (
+    EXPECTED_RESTART_SECONDS,
+    graceful_shutdown_age,
+    may_be_draining,
+)
 from etcdscope.detect.facts.total_silence import (
     UNREACHABLE_AFTER_SECONDS,
     outage_undecided_until,
@@ -392,13 +396,17 @@ def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  Maintenance.Status at the endpoints from the settings, Kubernetes and the previous run.
     Means:   The whole cluster is down, or etcdscope cannot reach it.
     Not:     an endpoint that answers but rejects etcdscope, for example its certificate; an etcd
-             that etcdscope has never reached, while API servers on it are ready.
+             that etcdscope has never reached, while API servers on it are ready; the first 55 s
+             after the graceful shutdown of the only member that can be asked.
     """
     polls = [t for t in window.targets.values() if t.source is SourceName.STATUS]
     unresponsive = [t for t in polls if t.failure in _NO_RESPONSE_REASONS]
     if not unresponsive or len(unresponsive) < len(polls):
         return
     if not (_all_members_unresponsive(window) if window.members else _never_responded(window)):
+        return
+    unasked = unasked_majority(window)
+    if unasked and all(_may_be_restarting(window, target.member) for target in polls):
         return
     reasons: dict[str, list[str]] = {}
     for target in unresponsive:
@@ -409,7 +417,7 @@ def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
     details = ", ".join(
         f"{join_with_and(sorted(names))} {reason}" for reason, names in reasons.items()
     )
-    if unasked := unasked_majority(window):
+    if unasked:
         details += f"; {window.labels(unasked)} cannot be asked from here, and may still serve"
     api_ready = any_apiserver_ready(window)
     ports = (port_state(window, target.member or target.endpoint) for target in unresponsive)
@@ -428,6 +436,12 @@ def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         " etcdscope cannot reach it.",
         variant=UNCONFIRMED if unasked else _STILL_RUNNING if is_running else "",
     )
+
+
+def _may_be_restarting(window: Window, member: str) -> bool:
+    """The grace ends just before cluster-unobserved would report the same silence."""
+    age = graceful_shutdown_age(window, member)
+    return age is not None and age < EXPECTED_RESTART_SECONDS - UNREACHABLE_AFTER_SECONDS
 
 
 def _never_responded(window: Window) -> bool:
