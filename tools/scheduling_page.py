@@ -69,8 +69,10 @@ The second figure is that of a fleet, which is a process with more than {few} cl
 A *covered* member also gets its canary read every second. In a fleet, the members of a cluster
 take turns, so that each gets it every {canary:g} s.
 A cluster is *steady* if all its members are covered, no fault is suspected, and no warning is open.
-A rationed cluster is *settled* if an incident names each missing member, and no fault has changed
-for {settled:g} s. It is then steady too, if its other members are covered.
+A member is *impaired* if it responds but fails its clients, and an incident says that it is
+isolated, or names a cause that the scrapes measure, such as a slow disk.
+A rationed cluster with missing or impaired members is *settled* if an incident names each of them,
+and no fault has changed for {settled:g} s. It is then steady too, if its other members are covered.
 [The scrape interval](usage.md#scrape-interval) can be changed.
 
 {intervals}

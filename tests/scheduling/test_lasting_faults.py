@@ -5,25 +5,56 @@ from itertools import pairwise
 import pytest
 from tests.diagnose.test_step import swept
 from tests.scheduling.stepping import stepped
+from tests.scheduling.test_rationed_cluster import pages
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import ScenarioEvent, parse
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
 
 pytestmark = pytest.mark.replay
 
 
-def test_a_rationed_cluster_with_a_named_slow_disk_keeps_its_scrape_interval():
-    run = run_scenario(
-        parse("cluster m1 m2 m3 leader=m1 fleet=30 failing=29\n30s m3 fsync=2s\n100s end")
+def rationed(*lines):
+    return run_scenario(
+        parse("\n".join(("cluster m1 m2 m3 leader=m1 fleet=30 failing=29", *lines)))
     )
 
-    scrapes = [at for at, *poll in run.polls if poll == [SourceName.METRICS, "m1"] and at > 60]
 
-    assert [e.incident.cause for e in run.events if e.incident] == ["wal-fsync-slow"]
-    assert {round(after - at) for at, after in pairwise(scrapes)} == {FLEET_SCRAPE_SECONDS}
+def intervals(run, source, member):
+    times = [at for at, *poll in run.polls if poll == [source, member] and at > 60]
+    return {round(after - at, 1) for at, after in pairwise(times)}
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause"), [("fsync=2s", "wal-fsync-slow"), ("isolated", "member-isolated")]
+)
+def test_a_rationed_cluster_with_an_impaired_member_has_the_rounds_of_a_healthy_one(fault, cause):
+    run = rationed(f"12s m3 {fault}", "100s end")
+
+    assert [e.incident.cause for e in run.events if e.incident] == [cause]
+    assert intervals(run, SourceName.METRICS, "m1") == {STEADY_SCRAPE_SECONDS}
+    assert intervals(run, SourceName.RAFTVARS, "m1") == {STEADY_SCRAPE_SECONDS}
+    assert intervals(run, SourceName.METRICS, "m3") == {STEADY_SCRAPE_SECONDS}
+
+
+@pytest.mark.parametrize(
+    ("fault", "then", "event", "seconds"),
+    [
+        ("m3 isolated", "m3 rejoined", ("closed", "member-isolated"), 15),
+        ("m3 fsync=300ms", "m3 fsync=3ms", ("closed", "wal-fsync-slow"), 25),
+        ("m3 fsync=300ms", "m2 killed", ("opened", "member-down"), 2),
+        ("m3 fsync=300ms", "m3 frozen", ("opened", "member-frozen"), 4),
+        ("m3 fsync=300ms", "m2 fsync=300ms", ("changed", "storage-stalled-together"), 25),
+        ("m3 isolated", "m2 frozen", ("opened", "quorum-lost"), 2),
+        ("m1 fsync=300ms", "m2,m3 frozen", ("opened", "quorum-lost"), 2),
+    ],
+)
+def test_a_settled_cluster_sees_the_end_of_its_fault_and_a_second_one(fault, then, event, seconds):
+    run = rationed(f"12s {fault}", f"51.2s {then}", f"{51.2 + seconds}s end")
+
+    assert event in [page[:2] for page in pages(run) if page[2] > 51.2]
 
 
 def test_a_later_symptom_is_no_change_of_the_faults():

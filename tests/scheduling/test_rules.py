@@ -35,6 +35,8 @@ NAMED = FROZEN.after_evaluation(FOUND, ["m1"], 102.0)
 LASTING = replace(FOUND, detectors_ran_at=115.0, members=3)
 SETTLED = FROZEN.after_evaluation(LASTING, ["m1"], 115.0)
 SETTLED_EXIT = KILLED.after_evaluation(LASTING, ["m1"], 115.0)
+IMPAIRED = replace(RATIONED, activity=replace(LASTING, impaired=frozenset({"m3"})))
+JUST_IMPAIRED = replace(IMPAIRED, activity=replace(IMPAIRED.activity, faults_changed_at=110.0))
 RETURNED = NAMED.after_event("m1", MemberEvent.RESPONDED, 120.0)
 UNEXPLAINED = RATIONED.after_evaluation(replace(FOUND, unexplained=True), [], 102.0)
 UNSURE = replace(FROZEN, activity=Activity(needs_peer_metrics=True))
@@ -88,6 +90,12 @@ POLLS = [
     (SETTLED_EXIT, "m1 ports", 120.0, 123.0, "settled_missing_member"),
     (SETTLED_EXIT, "m1 raftvars", 120.0, 135.0, "settled_missing_member"),
     (SETTLED, "m3 raftvars", 120.0, 122.5, "beside_missing_member"),
+    (IMPAIRED, "m3 probe steady", 120.0, 121.0, "impaired_member"),
+    (IMPAIRED, "m3 raftvars steady", 120.0, 122.5, "impaired_member"),
+    (IMPAIRED, "m3 metrics steady", 120.0, 135.0, "steady_member"),
+    (IMPAIRED, "m1 raftvars steady", 120.0, 135.0, "steady_member"),
+    (replace(IMPAIRED, members={}), "m1 raftvars", 120.0, 121.0, "impaired_member"),
+    (JUST_IMPAIRED, "m3 raftvars", 120.0, 120.5, "usual_interval"),
     (KILLED, "m1 raftvars", 102.0, 106.0, "missing_member"),
     (KILLED, "m2 members", 90.0, 101.1, "after_refusal"),
     (UNSURE, "m2 metrics", 102.0, 103.0, "peer_metrics"),

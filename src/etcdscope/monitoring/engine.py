@@ -396,7 +396,7 @@ class Engine:
             return
         window = self.state.window
         if not state_changed(window, (reading,)):
-            if not self._has_unusual_reading:
+            if not (self._has_unusual_reading or self.schedule.is_known_impaired(reading.endpoint)):
                 self._has_unusual_reading = is_unusual(window, previous, reading)
             return
         self._has_unusual_reading = True

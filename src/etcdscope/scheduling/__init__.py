@@ -7,6 +7,7 @@ Read in this order:
 - ``urgency`` and ``process_budget``: whether a cluster with a fault is fast or rationed.
 - ``turns``: when a cluster of a fleet may poll and evaluate, if the process is busy.
 - ``coverage``: which members get a heartbeat, one read a second, in place of frequent polls.
+- ``impaired``: which members fail their clients, and yet need no frequent polls.
 - ``polls``, ``evaluations`` and ``depth``: the rules. ``activity``, ``readings`` and ``overload``
   are their inputs, and ``scheduled_step`` joins them to the diagnosis.
 

@@ -19,6 +19,7 @@ from etcdscope.model.evaluation import Depth
 from etcdscope.model.finding import SELF, Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
+from etcdscope.scheduling.impaired import impaired_endpoints
 from etcdscope.scheduling.profile import CHECK, FLEET, Profile
 
 # A trigger expires. A certificate that ends next month, or a member that is down overnight, needs
@@ -38,6 +39,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     ``faults_changed_at``: when a finding did that is no symptom of a fault that goes on.
     ``rationed_since``: the first of the consecutive detector runs in a rationed cluster.
     ``members``: how many the cluster has. ``has_warning``: one is open that concerns it.
+    ``impaired``: in a rationed cluster, the endpoints that ``impaired_endpoints`` has returned.
     """
 
     verdict_at: float = -inf
@@ -52,6 +54,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     needs_peer_metrics: bool = False
     members: int = 0
     has_warning: bool = False
+    impaired: frozenset[str] = frozenset()
 
     def unchanged_since(self, profile: Profile) -> float:
         """In a fleet some response is always late, so only findings count there."""
@@ -67,7 +70,8 @@ class Activity(Struct, frozen=True, kw_only=True):
         triggers = {key: self.triggers.get(key, now) for key in _triggers(state, profile)}
         triggered = any(now - since < TRIGGER_LIFETIME_SECONDS for since in triggers.values())
         changed = _watched_keys(before, profile) ^ _watched_keys(state, profile)
-        findings_changed, faults_changed = bool(changed), bool(changed - _symptom_keys(state))
+        findings_changed = bool(changed)
+        faults_changed = bool(changed - _symptom_keys(before) - _symptom_keys(state))
         unexplained = is_unexplained(state.tracking, state.judged.findings, suspected=triggered)
         others_changed = (
             triggers.keys() != self.triggers.keys() or state.blind.keys() != before.blind.keys()
@@ -89,6 +93,7 @@ class Activity(Struct, frozen=True, kw_only=True):
                 one.severity > Severity.INFO and _concerns_cluster(one.subject, profile)
                 for one in state.incidents
             ),
+            impaired=impaired_endpoints(state) if rationed else frozenset(),
         )
 
 

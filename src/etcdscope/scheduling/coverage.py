@@ -4,7 +4,6 @@ from collections.abc import Collection
 from math import inf
 from typing import Final
 
-from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.agent_lag import may_poll_less
 from etcdscope.detect.facts.leader import leader
 from etcdscope.diagnose.step import State
@@ -15,11 +14,10 @@ from etcdscope.model.signal import (
     IS_LEARNER,
     PROGRESS_MATCH,
     REVISION,
-    STATUS_SECONDS,
 )
-from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import Measurements, Unknown
 from etcdscope.model.timeseries.window import Window
+from etcdscope.scheduling.impaired import needs_frequent_polls
 from etcdscope.scheduling.profile import FLEET
 from etcdscope.scheduling.state import ClusterPace, ClusterSchedule
 
@@ -29,16 +27,17 @@ WRITE_RATE_SECONDS: Final = 25.0
 # An incident closes once its member has followed the leader for ten seconds, which begin
 # a little after its return.
 RECOVERY_SECONDS: Final = 12.0
-_FREQUENT_SOURCES: Final = frozenset({SourceName.RAFTVARS, SourceName.PROBE, SourceName.PORTS})
 
 
 def heartbeat_endpoints(
     schedule: ClusterSchedule, state: State, polled: Collection[str], now: float
 ) -> Collection[str]:
-    """Return all endpoints of a healthy cluster, or of a rationed outage those that respond."""
+    """Return all endpoints of a healthy cluster, or of a rationed one those without a fault."""
     is_recovering = schedule.returned_at > now - RECOVERY_SECONDS
     if schedule.pace is ClusterPace.RATIONED and (schedule.missing or is_recovering):
         return [endpoint for endpoint in polled if endpoint not in schedule.missing]
+    if schedule.is_settled:
+        return [endpoint for endpoint in polled if endpoint not in schedule.activity.impaired]
     return polled if _rests_on_heartbeat(schedule, state, now) else ()
 
 
@@ -60,16 +59,9 @@ def _rests_on_heartbeat(schedule: ClusterSchedule, state: State, now: float) -> 
     if now - changed_at < profile.cover_after and not (is_start or must_save):
         return False
     found = {finding.detector for finding in state.judged.findings}
-    if any(_needs_frequent_polls(d) for d in state.detectors if d.id in found):
+    if any(needs_frequent_polls(d) for d in state.detectors if d.id in found):
         return False
     return not any(is_odd(state.window) for is_odd in _ODDITIES)
-
-
-def _needs_frequent_polls(detector: Detector) -> bool:
-    """Return whether a finding of this detector would end for lack of samples."""
-    sampled = any(s.read_by in _FREQUENT_SOURCES or s is STATUS_SECONDS for s in detector.needs)
-    about_liveness = detector.planned or detector.reports_availability
-    return not detector.momentary and (sampled or about_liveness)
 
 
 def _has_backlog(window: Window) -> bool:

@@ -16,6 +16,7 @@ from etcdscope.model.protocols import Schedule
 from etcdscope.model.source import (
     FAST_POLL_SOURCES,
     FLEET_HEARTBEAT_SECONDS,
+    HEARTBEAT_SECONDS,
     STEADY_SCRAPE_SECONDS,
     SourceName,
 )
@@ -287,8 +288,27 @@ def peer_status(schedule: ClusterSchedule, last: LastPoll, now: float) -> float 
     return None
 
 
+def impaired_member(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """An impaired member of a settled cluster keeps its reads, which show what its clients get.
+
+    Status and the raft status wait SETTLED_QUORUM_SECONDS. The same holds for peers that are not
+    covered. If none is, the raft status shows a lost quorum in place of the canary read.
+    """
+    is_covered = schedule.member(last.endpoint) is MemberPace.COVERED
+    if is_covered or not (schedule.activity.impaired and schedule.is_settled):
+        return None
+    match last.source:
+        case SourceName.PROBE:
+            return usual_interval(schedule, last, now)
+        case SourceName.RAFTVARS if not schedule.has_member(MemberPace.COVERED):
+            return _on_grid(schedule, last, HEARTBEAT_SECONDS)
+        case SourceName.RAFTVARS | SourceName.STATUS:
+            return _on_grid(schedule, last, SETTLED_QUORUM_SECONDS)
+    return None
+
+
 def steady_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """In a steady cluster, a covered member has a round only every STEADY_SCRAPE_SECONDS.
+    """In a steady cluster, a member has a round only every STEADY_SCRAPE_SECONDS.
 
     So have the peers of a missing member in a fleet. Outside a fleet, Status is polled more often,
     because it shows etcd's alarms.
@@ -331,6 +351,7 @@ SPARING_RULES: Final = (
     slowed_down,
     unexplained_problem,
     peer_status,
+    impaired_member,
     steady_member,
     covered_member,
     beside_missing_member,

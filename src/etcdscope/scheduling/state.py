@@ -130,18 +130,19 @@ class ClusterSchedule(Struct, frozen=True):
 
     @property
     def is_covered(self) -> bool:
-        """Return whether every member that is not missing has a heartbeat."""
+        """Return whether every member that is neither missing nor impaired has a heartbeat."""
+        exempt = {*self.missing, *self.activity.impaired}
         covered = countOf(self.members.values(), MemberPace.COVERED)
-        return covered >= max(self.activity.members - len(self.missing), 1)
+        return covered >= max(self.activity.members - len(exempt), 1)
 
     @property
     def is_settled(self) -> bool:
-        """Return whether a rationed cluster lacks members for a known and unchanged reason."""
+        """Return whether a rationed cluster has missing or impaired members, and knows why."""
         activity = self.activity
         changed_at = max(activity.faults_changed_at, self.availability_changed_at)
         return (
             self.lacks_slot
-            and bool(self.missing)
+            and bool(self.missing or activity.impaired)
             and all(endpoint in self.named for endpoint in self.missing)
             and not activity.unexplained
             and activity.detectors_ran_at - changed_at >= SETTLED_AFTER_SECONDS
@@ -162,7 +163,13 @@ class ClusterSchedule(Struct, frozen=True):
     def is_steady_member(self, endpoint: str) -> bool:
         """Other endpoints, such as those of API servers, keep their own intervals."""
         has_lost_member = self.profile is FLEET and bool(self.missing)
-        return self.member(endpoint) is MemberPace.COVERED and (has_lost_member or self.is_steady)
+        if self.member(endpoint) is MemberPace.COVERED:
+            return has_lost_member or self.is_steady
+        return self.is_known_impaired(endpoint) and self.is_steady
+
+    def is_known_impaired(self, endpoint: str) -> bool:
+        """Return whether the slow and failed reads of this member are no news."""
+        return endpoint in self.activity.impaired and self.is_settled
 
     def is_known_missing(self, endpoint: str) -> bool:
         """Return whether an incident of a rationed cluster says why polls of this member fail."""
