@@ -44,7 +44,8 @@ def certain_cuts(
     kept = {link for link in before.links & cut if cut_off.isdisjoint(link)}
     links = kept | {link for link in found.links & cut if _is_certain(window, link, directions)}
     candidates = {one for one in found.candidates & judged if not _works_one_way(one, directions)}
-    is_tie = candidates.isdisjoint(links)
+    # A candidate that is known to be silent for another reason may explain everything.
+    is_tie = candidates.isdisjoint(links) and found.candidates.isdisjoint(excused)
     suspect, since = port_suspected
     is_blamed = suspect == before.port_blocked or any(suspect in link for link in links)
     blocked = suspect if is_blamed or _is_port_blocked(window, suspect, since, directions) else ""

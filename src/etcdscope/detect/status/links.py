@@ -5,6 +5,7 @@ from itertools import chain, permutations
 from math import inf
 from typing import Final
 
+from etcdscope.detect.facts.agent_lag import max_read_age
 from etcdscope.detect.facts.arrivals import (
     IN_FLIGHT_SECONDS,
     USUAL_PERIOD,
@@ -15,7 +16,12 @@ from etcdscope.detect.facts.arrivals import (
     may_miss_keepalives,
 )
 from etcdscope.detect.facts.flags import election_timeout
-from etcdscope.detect.facts.leader import leader, was_recently_leader
+from etcdscope.detect.facts.leader import (
+    has_quorum,
+    leader,
+    leader_reported_by,
+    was_recently_leader,
+)
 from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS
 from etcdscope.detect.facts.peer_traffic import scraped_at, scrapes_of
 from etcdscope.detect.facts.reachability import not_following
@@ -103,7 +109,9 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
         is_unsteady=is_unsteady(late, window.now),
     )
     samples = sample(scrapes, messages, period, known)
-    unseen = {**_still_silent(before, samples), **given_up(scrapes, samples)}
+    repaired = _repaired_unscraped(window, scrapes)
+    samples = replace(samples, by_direction={**repaired, **samples.by_direction})
+    unseen = {**_still_silent(before, samples, window.now), **given_up(scrapes, samples)}
     found = blame(samples.measured(unseen)) if samples.are_current else before.blame
     evidence = {**_blamed(found, samples, window.now), **unseen, **samples.by_direction}
     stalled = (d for d, one in evidence.items() if one.sign is LinkSign.ONE_STREAM_STALLS)
@@ -204,13 +212,37 @@ def _overdue(
                 yield (voter.id, peer), since
 
 
-def _still_silent(before: LinkStatuses, samples: LinkSamples) -> dict[Direction, LinkSample]:
+def _repaired_unscraped(
+    window: Window, scrapes: Mapping[str, Scrapes]
+) -> dict[Direction, LinkSample]:
+    """Return the leader's silent directions that a read has crossed since the last scrapes.
+
+    A follower's linearizable read needs its link to the leader both ways.
+    """
+    leader_id = leader(window)
+    return {
+        direction: LinkSample(LinkSign.MESSAGES_ARRIVE, window.now)
+        for direction, one in window.network.directions.items()
+        if one.is_silent and leader_id in direction and scrapes.get(direction[1]) == []
+        for follower in set(direction) - {leader_id}
+        if leader_reported_by(window, follower) == leader_id
+        and has_quorum(window, follower, max(one.since, window.now - max_read_age(window)))
+    }
+
+
+def _still_silent(
+    before: LinkStatuses, samples: LinkSamples, now: float
+) -> dict[Direction, LinkSample]:
     """Return the silent directions without a sample, as after another fault has begun or ended.
 
     Once the receiver has counted its peers anew, only those of a blamed link stay silent.
+    One whose fault has ended needs a new sample to count as cut again.
     """
 
     def stays(direction: Direction) -> bool:
+        one = before.directions[direction]
+        if one.state is LinkState.RECONNECTING and now >= one.retry_by:
+            return False
         reverse = samples.by_direction.get(direction[::-1])
         is_blamed = link_of(*direction) in before.blame.links and (not reverse or reverse.is_silent)
         return is_blamed or not samples.is_counted(direction[1])
