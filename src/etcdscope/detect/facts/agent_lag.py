@@ -14,6 +14,8 @@ from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # An agent that lags for this share of the time lacks CPU. It then polls less often.
 STARVED_SHARE: Final = 0.3
+# The period over which that share is taken.
+LAG_WINDOW_SECONDS: Final = 10.0
 # A lag below this may go unnoticed, and so remain in the lower end of a response time.
 UNNOTICED_LAG_SECONDS: Final = 0.1
 # An agent that has lagged this much within the lookback may still poll less often.
@@ -33,6 +35,21 @@ def lags(window: Window, over: float) -> tuple[float, ...]:
 def longest_lag(window: Window, over: float = 5.0) -> float:
     """Return by how much a single recent response can have been delayed."""
     return max(lags(window, over), default=0.0)
+
+
+@cached_per_window
+def recent_lags(window: Window) -> tuple[float, ...]:
+    """Return the lags of the period, which reaches back further by the longest of them.
+
+    A long delay would otherwise fill the period alone, and look like the only one.
+    """
+    return lags(window, LAG_WINDOW_SECONDS + longest_lag(window, LAG_WINDOW_SECONDS))
+
+
+def late_share(window: Window) -> float:
+    """Return the share of the period in which the agent was late, without its longest delay."""
+    recent = recent_lags(window)
+    return min((sum(recent) - max(recent, default=0.0)) / LAG_WINDOW_SECONDS, 1.0)
 
 
 def total_lag(window: Window, since: float, until: float = inf) -> float:

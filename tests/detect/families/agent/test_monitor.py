@@ -55,6 +55,28 @@ def test_monitor_is_starved_if_it_runs_late(lags: list[float], said: list[tuple[
     assert found(monitor_starved, window({"": {LOOP_LAG: lags}}, every=1.0)) == said
 
 
+def test_delays_that_are_longer_than_the_period_are_still_a_lack_of_cpu() -> None:
+    seen = window({"": {LOOP_LAG: [12.0] * 3}}, every=12.25)
+
+    assert found(monitor_starved, seen) == [("etcdscope", "warning")]
+
+
+@pytest.mark.parametrize(
+    ("lags", "goes_on"),
+    [
+        pytest.param([8.0], True, id="one long wait for a turn"),
+        pytest.param([0.0] * 9 + [6.0], True, id="one long delay among none"),
+        pytest.param([0.0] * 9 + [1.0], False, id="recovered"),
+    ],
+)
+def test_a_long_delay_does_not_end_a_lack_of_cpu(lags: list[float], goes_on: bool) -> None:
+    seen = window({"": {LOOP_LAG: lags}}, every=1.0)
+
+    findings = monitor_starved.evaluate(seen, monitor_starved.hysteresis_limits(None))
+
+    assert [str(one.severity) for one in findings] == ["info"] * goes_on
+
+
 @pytest.mark.parametrize(
     ("seconds", "said"),
     [

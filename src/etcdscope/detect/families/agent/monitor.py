@@ -36,8 +36,6 @@ from etcdscope.model.text.formatting import duration, host
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 
-# The period over which the agent's lag is evaluated, and for which a pause stays reported.
-LAG_WINDOW_SECONDS = 10.0
 # A member that responds this soon after the start was up when its first polls failed.
 FIRST_RESPONSE_SECONDS = 5.0
 
@@ -64,17 +62,20 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  for how long its event loop was late between two evaluations, as the median of the last
              ten seconds; and the share of those seconds in which it was late, excluding the longest
-             delay.
+             delay, which only keeps an incident open.
     Source:  etcdscope.
     Means:   Missing answers may be etcdscope's own fault, so it does not report them as a member's.
              It polls less often, except for leadership and liveness.
     Next:    Give the agent more CPU, or fewer clusters.
     """
-    lags = agent_lag.lags(window, LAG_WINDOW_SECONDS)
-    share = min((sum(lags) - max(lags, default=0.0)) / LAG_WINDOW_SECONDS, 1.0)
-    if len(lags) < 5 and share < 0.5:  # delays of seconds leave time for only a few samples
+    lags, share = agent_lag.recent_lags(window), agent_lag.late_share(window)
+    has_enough = len(lags) >= 5 or share >= 0.5  # delays of seconds leave time for few samples
+    if limits.hysteresis_applied:
+        longest = max(lags, default=0.0)
+        share = max(share, min(sum(lags) / (agent_lag.LAG_WINDOW_SECONDS + longest), 1.0))
+    elif not has_enough:
         return
-    if severity := limits.severity_for(lag := median(lags)):
+    if has_enough and (severity := limits.severity_for(lag := median(lags))):
         yield Finding(
             SELF,
             severity,
@@ -83,11 +84,12 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.95,
         )
     elif share > limits["late_share"]:
+        total = share * agent_lag.LAG_WINDOW_SECONDS
         yield Finding(
             SELF,
             Severity.INFO,
             f"etcdscope is late {100 * share:.0f} % of the time: it lacks CPU, and polls less",
-            (window.evidence("", LOOP_LAG, round(sum(lags), 3), says="in the last ten seconds"),),
+            (window.evidence("", LOOP_LAG, round(total, 3), says="in the last ten seconds"),),
             confidence=0.95,
         )
 
@@ -112,7 +114,7 @@ def monitor_paused(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   The history has a gap. Incidents that were open before went on unobserved.
     Next:    Find out what stopped it. If its clock was set forward, nothing was missed.
     """
-    paused = agent_lag.longest_lag(window, LAG_WINDOW_SECONDS)
+    paused = agent_lag.longest_lag(window, agent_lag.LAG_WINDOW_SECONDS)
     why = "stopped, or busy with other clusters" if window.read_delay else "stopped or suspended"
     if severity := limits.severity_for(paused):
         yield Finding(
