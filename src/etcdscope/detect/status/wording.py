@@ -42,12 +42,17 @@ def describe(window: Window, members: Iterable[str]) -> list[str]:
     return [f"{window.labels(ids)} {forms[len(ids) > 1]}" for forms, ids in alike.items()]
 
 
-def cut_off_or_no_quorum(window: Window, asked: Sequence[str], unasked: Iterable[str]) -> str:
-    """Return the sentence for members without a leader, if a majority cannot be asked."""
+def cut_off_or_no_quorum(
+    window: Window,
+    asked: Sequence[str],
+    unseen: Iterable[str],
+    why: str = "cannot be asked from here",
+) -> str:
+    """Return the sentence for members without a leader, if the others may have one."""
     names, (verb, has) = window.labels(asked), ("is", "has") if len(asked) == 1 else ("are", "have")
     return (
         f"Quorum lost, or {names} {verb} cut off: {names} {has} no working leader, and"
-        f" {window.labels(unasked)} cannot be asked from here"
+        f" {window.labels(unseen)} {why}"
     )
 
 

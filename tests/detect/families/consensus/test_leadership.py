@@ -10,7 +10,14 @@ from etcdscope.detect.families.consensus.leadership import (
     leader_missing,
 )
 from etcdscope.model.finding import Severity
-from etcdscope.model.signal import DISCONNECT, LEAD_TRANSFEREE, RAFT_LEAD, RAFT_STATE, RAFT_TERM
+from etcdscope.model.signal import (
+    DISCONNECT,
+    LEAD_TRANSFEREE,
+    LOOP_LAG,
+    RAFT_LEAD,
+    RAFT_STATE,
+    RAFT_TERM,
+)
 
 
 def following(*turns: tuple[float, str, int]) -> Signals:
@@ -54,6 +61,20 @@ def test_one_voter_of_three_does_not_prove_a_missing_leader() -> None:
 
     assert finding.severity is Severity.WARNING
     assert finding.confidence < 0.7
+    assert finding.variant == "unconfirmed"
+
+
+def test_members_whose_silence_lag_may_explain_do_not_count_as_answering() -> None:
+    before = {RAFT_LEAD: ago((2.5, "m1"))}
+    stepped_down = {RAFT_LEAD: ago((2.5, "m1"), (1.0, ""), (0.0, ""))}
+    late = {LOOP_LAG: ago((1.0, 1.2), (0.0, 0.9))}
+
+    (finding,) = leader_missing(window({"m1": stepped_down, "m2": before, "m3": before, "": late}))
+
+    assert finding.summary == (
+        "Quorum lost, or m1 is cut off: m1 has no working leader, and m2 and m3 have not reported"
+        " one since"
+    )
 
 
 def test_last_leader_of_a_member_that_is_down_does_not_count() -> None:

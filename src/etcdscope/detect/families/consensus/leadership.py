@@ -1,7 +1,8 @@
 """Detects a missing leader, leader changes and leader flapping."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from math import inf
 
 from etcdscope.detect.causality import SLOW_REQUESTS, UNLIMITED_SECONDS, on_any_subject
 from etcdscope.detect.detector import detector
@@ -65,24 +66,18 @@ def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the raft of every reachable voter knows no leader, or names one that no longer leads.
     Source:  raft.status at /debug/vars.
     Means:   Elections fail or take too long, because of cut links or members that stall in turn.
+             Until a quorum has reported that, it is a warning: those that did may be cut off.
     Not:     an ordinary election, which ends within two seconds.
     """
-    reachable = [
-        m.id for m in window.voters if m.id in window.evaluable_members and responds(window, m.id)
-    ]
-    if not reachable or seconds_without_leader(window) is None:
+    if seconds_without_leader(window) is None or not (reachable := _without_leader(window)):
         return
-    previous_leader = last_leader(window, 600.0)
-    # The unreachable voters could form a quorum and have a leader.
+    # The other voters could form a quorum and have a leader.
     certain = len(reachable) >= window.quorum
     unasked = unasked_majority(window)
     yield Finding(
         CLUSTER,
         Severity.CRITICAL if certain else Severity.WARNING,
-        cut_off_or_no_quorum(window, reachable, unasked)
-        if unasked
-        else f"No leader: {len(reachable)} of {len(window.voters)} members answer, none has a"
-        " leader" + (f" (last leader {window.label(previous_leader)})" if previous_leader else ""),
+        _no_leader_summary(window, reachable),
         tuple(
             window.evidence(
                 m,
@@ -93,7 +88,40 @@ def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
             for m in reachable
         ),
         confidence=0.95 if certain else 0.6,
-        variant=UNCONFIRMED if unasked else "",
+        variant="" if certain and not unasked else UNCONFIRMED,
+    )
+
+
+def _without_leader(window: Window) -> list[str]:
+    """Return the voters that have answered since the first of them had no leader.
+
+    A late agent needs many seconds to be sure that a member has stopped responding.
+    """
+    reports = {
+        m.id: window.columns(m.id, RAFT_LEAD).newest
+        for m in window.voters
+        if m.id in window.evaluable_members and responds(window, m.id)
+    }
+    losses = (
+        report.at - window.held_seconds(member, RAFT_LEAD, "")
+        for member, report in reports.items()
+        if report.value == ""
+    )
+    lost_at = min(losses, default=inf)
+    return [member for member, report in reports.items() if report.at >= lost_at]
+
+
+def _no_leader_summary(window: Window, answering: Sequence[str]) -> str:
+    if unasked := unasked_majority(window):
+        return cut_off_or_no_quorum(window, answering, unasked)
+    if len(answering) < window.quorum:
+        silent = [m.id for m in window.voters if m.id not in answering]
+        why = f"{'has' if len(silent) == 1 else 'have'} not reported one since"
+        return cut_off_or_no_quorum(window, answering, silent, why)
+    previous_leader = last_leader(window, 600.0)
+    return (
+        f"No leader: {len(answering)} of {len(window.voters)} members answer, none has a leader"
+        + (f" (last leader {window.label(previous_leader)})" if previous_leader else "")
     )
 
 
