@@ -124,7 +124,8 @@ def _present_faults(
 
 def _began(track: Track, milder_at: float, inputs: RuleInputs) -> float:
     """Return since when a finding has had its severity. ``milder_at``: when it last had not."""
-    if milder_at >= track.since:
+    is_after_grace = track.finding.detector == member_never_started.id  # it was the same fault
+    if milder_at >= track.since and not is_after_grace:
         return milder_at
     return min(track.since, inputs.now - inputs.context.fault_age(track.finding))
 
