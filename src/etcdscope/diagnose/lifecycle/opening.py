@@ -22,6 +22,7 @@ from etcdscope.model.decision import Action, Decision
 from etcdscope.model.disruption import Harm
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
+from etcdscope.model.status import Condition
 
 # etcd counts a hung write as failed after 7 s, and the finding then lasts another 3 s.
 WRITE_TIMEOUT_SECONDS: Final = 10.0
@@ -79,9 +80,8 @@ def already_reported(candidate: Candidate) -> Decision | None:
 
 def agent_is_late(candidate: Candidate) -> Decision | None:
     """An agent that lacks CPU polls less often, and needs longer to see why a member fails."""
-    root, inputs = candidate.group.root, candidate.inputs
-    cause = root.finding.detector
-    if cause not in SYMPTOMS or root.seconds >= inputs.detector(cause).opens_after + LATE_SECONDS:
+    inputs = candidate.inputs
+    if not _is_new_symptom(candidate):
         return None
     is_late = any(
         key[0] == monitor_starved.id and track.present(inputs.now)
@@ -93,13 +93,34 @@ def agent_is_late(candidate: Candidate) -> Decision | None:
     return None
 
 
+def cut_not_located(candidate: Candidate) -> Decision | None:
+    """An agent that has just started needs several scrapes to see which links are cut."""
+    if not _is_new_symptom(candidate) or candidate.group.root.is_critical_symptom:
+        return None
+    if any(one.reason == Condition.ISOLATED for one in candidate.inputs.context.record.ongoing):
+        return Decision(Action.WAIT, "it is a symptom, and the cut may yet be located")
+    return None
+
+
 def new_problem(_: Candidate) -> Decision:
     return Decision(Action.OPEN, "no other finding explains it, and it joins no open incident")
 
 
 # In each list the first rule that applies decides. Between the two come the rules of joining.py.
 BEFORE_JOINING: Final = (cause_is_over, too_brief, possible_deeper_cause, confirmed)
-AFTER_JOINING: Final = (no_longer_found, already_reported, agent_is_late, new_problem)
+AFTER_JOINING: Final = (
+    no_longer_found,
+    already_reported,
+    agent_is_late,
+    cut_not_located,
+    new_problem,
+)
+
+
+def _is_new_symptom(candidate: Candidate) -> bool:
+    root = candidate.group.root
+    detector = candidate.inputs.detector(root.finding.detector)
+    return detector.id in SYMPTOMS and root.seconds < detector.opens_after + LATE_SECONDS
 
 
 def _was_reported(track: Track, inputs: RuleInputs) -> bool:
