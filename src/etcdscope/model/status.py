@@ -150,13 +150,18 @@ class MemberStatus(Struct, frozen=True, kw_only=True):
     def away(self) -> TimeAway:
         return self.absence.away
 
+    @property
+    def absent_until(self) -> float:
+        """Return when it last did not respond, or had no leader."""
+        return max(self.away.until, self.absence.leaderless_at)
+
     def was_away(self, over: float) -> bool:
         """Return whether it did not respond at some time in the last seconds."""
         return self.away.until > self.at - over
 
     def was_leaderless(self, over: float) -> bool:
         """Return whether it was away, or without a leader, at some time in the last seconds."""
-        return self.was_away(over) or self.absence.leaderless_at > self.at - over
+        return self.absent_until > self.at - over
 
     @property
     def fails_clients(self) -> bool:

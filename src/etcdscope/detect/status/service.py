@@ -75,7 +75,7 @@ def served_by(window: Window, member: str, one: MemberStatus) -> ServiceSince:
     if not one.responds:
         service = Service.BADLY if one.seen.may_be_late else Service.NOT_AT_ALL
         return ServiceSince(service, window.now - silent_seconds(window, member))
-    by_reads = _by_reads(window, member)
+    by_reads = _by_reads(window, member, one.absent_until)
     if by_reads.service is Service.NOT_AT_ALL or one.condition is Condition.STALLED:
         return ServiceSince(Service.NOT_AT_ALL, min(by_reads.since, window.now))
     if one.condition in (Condition.ISOLATED, Condition.LEADERLESS):
@@ -145,7 +145,7 @@ def _stalled_at(window: Window, member: str, over: float, *, at_worst: bool) -> 
     return {at for at, seconds in (most if at_worst else least).items() if seconds >= limit}
 
 
-def _by_reads(window: Window, member: str) -> ServiceSince:
+def _by_reads(window: Window, member: str, back_at: float) -> ServiceSince:
     probe = window.targets_of(member).get(SourceName.PROBE)
     # Not even a serializable read may be answered, as during a defragmentation.
     if (
@@ -159,22 +159,26 @@ def _by_reads(window: Window, member: str) -> ServiceSince:
     reads = latest_reads(window, member)
     if not reads:
         return ServiceSince(Service.WELL if _leader_must_do(window, member) else Service.UNKNOWN)
-    proven = _judge_reads(window, member, reads)
-    is_unproven = proven.service is Service.WELL and _lag_leaves_doubt(window, member, reads)
-    return ServiceSince(Service.UNKNOWN) if is_unproven else proven
+    proven = _judge_reads(window, member, reads, back_at)
+    if proven.service is Service.WELL and _lag_leaves_doubt(window, member, reads, back_at):
+        return ServiceSince(Service.UNKNOWN)
+    return proven
 
 
-def _lag_leaves_doubt(window: Window, member: str, reads: Sequence[Read]) -> bool:
+def _lag_leaves_doubt(window: Window, member: str, reads: Sequence[Read], back_at: float) -> bool:
     """Return whether reads that prove no fault do not prove health either."""
     if reads[-1].failed and may_poll_less(window):  # the read that confirms it is seconds away
         return True
     if not range_widths(window, member, LINEARIZABLE_SECONDS):
         return False
-    at_worst = _judge_reads(window, member, latest_reads(window, member, at_worst=True))
+    at_worst = _judge_reads(window, member, latest_reads(window, member, at_worst=True), back_at)
     return at_worst.service is not Service.WELL
 
 
-def _judge_reads(window: Window, member: str, reads: Sequence[Read]) -> ServiceSince:
+def _judge_reads(
+    window: Window, member: str, reads: Sequence[Read], back_at: float
+) -> ServiceSince:
+    """``back_at``: the end of the member's last absence, which explains the reads before it."""
     if not any(read.bad for read in reads):
         return ServiceSince(Service.WELL)
     if len(reads) >= FAILED_READS and all(read.failed for read in reads[-FAILED_READS:]):
@@ -186,7 +190,7 @@ def _judge_reads(window: Window, member: str, reads: Sequence[Read]) -> ServiceS
     # A single stretch that is over was one event, such as an election.
     goes_on = len(stretches) > 1 or (reads[-1].bad and not stretches[0][0].failed)
     if goes_on and sum(map(len, stretches)) >= BAD_READS:
-        if _may_be_own_path(window, member, reads):
+        if _may_be_own_path(window, member, [read for read in reads if read.at > back_at]):
             return ServiceSince(Service.UNKNOWN)
         return ServiceSince(Service.BADLY, stretches[0][0].at)
     return ServiceSince(Service.UNKNOWN if all(read.failed for read in reads) else Service.WELL)

@@ -28,7 +28,7 @@ def with_slowness(window: Window, statuses: Mapping[str, MemberStatus]) -> dict[
         if one.service is Service.NOT_AT_ALL
         else replace(
             one,
-            slow_reads=_slow_reads(window, member, one.service),
+            slow_reads=_slow_reads(window, member, one),
             slow_writes=_slow_writes(window, member, working),
         )
         for member, one in statuses.items()
@@ -46,10 +46,10 @@ def _timed_out_reads(window: Window, member: str, one: MemberStatus) -> Slowness
     return Slowness(one.unserved_since, window.now, WAITING_SECONDS)
 
 
-def _slow_reads(window: Window, member: str, service: Service) -> Slowness | None:
+def _slow_reads(window: Window, member: str, one: MemberStatus) -> Slowness | None:
     """A linearizable read needs the leader and a quorum, so no write is faster."""
     newest = window.columns(member, LINEARIZABLE_SECONDS).newest.value
-    is_badly = service is Service.BADLY
+    is_badly = one.service is Service.BADLY
     if not is_badly and not (isinstance(newest, float) and newest >= SLOW_REQUEST_SECONDS):
         return None
     reads = latest_reads(window, member)
@@ -57,6 +57,8 @@ def _slow_reads(window: Window, member: str, service: Service) -> Slowness | Non
     latest = [read.seconds >= SLOW_REQUEST_SECONDS for read in reads[-SLOW_READS_IN_A_ROW:]]
     if not slow or not (is_badly or sum(latest) == SLOW_READS_IN_A_ROW):
         return None
+    # The reads that failed during an absence do not time those after it.
+    slow = [read for read in slow if read.at > one.absent_until] or slow
     seconds = median(read.seconds for read in slow)
     return Slowness(slow[0].at - slow[0].seconds, slow[-1].at, seconds)
 
