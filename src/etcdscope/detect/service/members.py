@@ -24,6 +24,7 @@ from etcdscope.model.signal import (
     PORT_STATE,
     PROPOSALS_PENDING,
     QUOTA_BYTES,
+    REVISION,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Service
@@ -240,7 +241,7 @@ def _last_write(window: Window) -> tuple[float, float]:
 
 
 def _alarm(window: Window) -> tuple[str, float] | None:
-    """Return the alarm under which etcd refuses writes, and when it was first seen."""
+    """Return the alarm under which etcd refuses writes, and when it was raised."""
     for voter in window.voters:
         if not status(window, voter.id).responds:
             continue
@@ -251,8 +252,27 @@ def _alarm(window: Window) -> tuple[str, float] | None:
         point = window.last(voter.id, ALARMS, within=_ALARM_MAX_AGE_SECONDS)
         alarms = point.value if point and isinstance(point.value, tuple) else ()
         if point and (kinds := sorted({one.kind for one in alarms if isinstance(one, Alarm)})):
-            return kinds[0], point.at
+            return kinds[0], _raised_at(window, voter.id, point.at)
     return None
+
+
+def _raised_at(window: Window, member: str, seen_at: float) -> float:
+    """Estimate when writes stopped between the last poll without an alarm and the first with one.
+
+    The revisions between both polls took some time at the former rate of writes.
+    """
+    clear_at = max((p.at for p in window.points(member, ALARMS) if not p.value), default=inf)
+    revisions = window.samples(member, REVISION)
+    before = [one for one in revisions if one.at <= clear_at]
+    after = next((one for one in revisions if one.at > clear_at), None)
+    if after is None or len(before) < 2 or clear_at - before[-1].at > _BETWEEN_WRITES_SECONDS:
+        return seen_at
+    earlier, last = before[-2:]
+    was_absent = status(window, member).absent_until > clear_at
+    if was_absent or not earlier.value < last.value <= after.value:
+        return after.at
+    seconds_each = (last.at - earlier.at) / (last.value - earlier.value)
+    return min(clear_at + (after.value - last.value) * seconds_each, after.at)
 
 
 def _pending_writes(window: Window, member: str) -> Disruption | None:
