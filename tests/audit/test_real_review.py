@@ -78,6 +78,8 @@ async def test_a_configuration_file_counts_only_as_it_was_at_the_start(tmp_path)
 
     assert "every 7 entries" in before["snapshot-count"]["value"]
     assert "snapshot-count" not in after
+    assert "config-file-changed" not in before
+    assert after["config-file-changed"]["level"] == "advice"
 
 
 @pytest.mark.nightly

@@ -1,6 +1,7 @@
 """What the sections say about a window, and how they enter the report of earlier releases."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import jsonschema
 import msgspec
@@ -24,6 +25,7 @@ from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline, SlowGro
 from etcdscope.model.values.kubernetes import BackupSnapshot, Node, Nodes
 from etcdscope.surfaces.audit import sarif, schema, text
 from etcdscope.surfaces.audit_fleet import audit_line
+from etcdscope.surfaces.view.audit_glance import AuditGlance
 from etcdscope.surfaces.web.exposition import exposition
 
 GIB, DAY = 2.0**30, 86_400.0
@@ -233,6 +235,29 @@ def test_a_section_that_is_fine_takes_one_line():
 def test_an_option_that_the_agent_would_ignore_is_refused(flag, capsys):
     assert main(["audit", "--agent=127.0.0.1:1", flag]) == 3
     assert "the agent's own audit" in capsys.readouterr().err
+
+
+def test_a_changed_configuration_file_does_not_make_the_settings_fine():
+    state = state_of({s.FLAGS: (("config-file", "given"),)})
+
+    found = to_act_on(state, "settings", changed=("m2",))
+
+    assert [*found] == ["config-file-changed"]
+    assert "on m2 without a restart" in found["config-file-changed"]
+
+
+def test_the_fleet_keeps_what_only_a_whole_audit_finds():
+    state, glance = state_of({s.QUOTA_BYTES: 16 * GIB}), AuditGlance()
+    facts = ReviewFacts(settings={"m2": {"force-new-cluster": "true"}})
+    glance.remember(SimpleNamespace(sections=review(state, facts)), state)
+
+    def settings_after(seconds):
+        repaired = state_of()
+        glance.take(replace(repaired, window=replace(repaired.window, now=NOW + seconds)))
+        return next(one for one in glance.sections if one.id == "settings")
+
+    assert settings_after(61).summary == "--force-new-cluster is set on m2."
+    assert settings_after(DAY + 61).level not in ("danger", "advice")
 
 
 def test_the_manual_lists_every_rule():

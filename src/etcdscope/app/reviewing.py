@@ -6,7 +6,7 @@ from functools import partial
 from etcdscope.app.access import EtcdRoute
 from etcdscope.app.changes import READ_SECONDS
 from etcdscope.app.settings import Settings
-from etcdscope.audit.host import running_settings
+from etcdscope.audit.host import config_has_changed, running_settings
 from etcdscope.audit.review.sections import ReviewFacts, with_value
 from etcdscope.audit.targets import AuditTarget
 from etcdscope.detect.facts.leader import leader
@@ -47,13 +47,15 @@ async def review_facts(
     platform = detect_platform(window)
 
     def read() -> ReviewFacts:
-        local = {
-            member.id: running_settings(target.pid, window.number(member.id, PROCESS_START))
+        processes = {
+            member.id: (target.pid, window.number(member.id, PROCESS_START))
             for member, target in zip(window.members, targets, strict=False)
             if target.pid
         }
+        local = {member: running_settings(*process) for member, process in processes.items()}
         return ReviewFacts(
             settings={member: found for member, found in local.items() if found is not None},
+            changed=tuple(member for member, one in processes.items() if config_has_changed(*one)),
             restored_at=last_restore_at(settings.backups) if settings.backups else None,
             kubernetes=kubernetes,
             how_to_change=(platform and platform_entry(platform).flags) or _ONE_AT_A_TIME,

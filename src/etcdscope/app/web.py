@@ -110,7 +110,7 @@ async def _audit(
     from etcdscope.app.auditing import audit_monitored
 
     report = await audit_monitored(one, lambda: watcher.state, reads_keys=reads_keys)
-    glance.remember(report, watcher.state.window.now)
+    glance.remember(report, watcher.state)
     return report
 
 

@@ -3,6 +3,7 @@
 import os
 import stat
 from collections.abc import Callable, Iterator, Mapping
+from math import inf
 from typing import Final
 
 from msgspec import Struct
@@ -78,12 +79,27 @@ def host_facts(pid: int) -> HostFacts:
 def running_settings(pid: int, started_at: float | None) -> Mapping[str, str] | None:
     """Return the settings in effect; None if some are unreadable or may have changed. Blocks."""
     files = Files()
-    options = LocalMember("", pid, files).options()
-    if options and options.config_file:
-        file = files.stat(_inside(files, pid, options.config_file))
-        if file is None or file.st_mtime > (started_at or 0.0) + _START_ERROR_SECONDS:
-            return None
+    modified_at = _config_modified_at(files, pid)
+    if modified_at and modified_at > (started_at or 0.0) + _START_ERROR_SECONDS:
+        return None
     return _settings(files, pid)
+
+
+def config_has_changed(pid: int, started_at: float | None) -> bool:
+    """Return whether its configuration file is known to be newer than the process. Blocks."""
+    modified_at = _config_modified_at(Files(), pid)
+    return bool(
+        started_at and modified_at and inf > modified_at > started_at + _START_ERROR_SECONDS
+    )
+
+
+def _config_modified_at(files: Files, pid: int) -> float | None:
+    """Return None if the process has no such file, and infinity if it cannot be examined."""
+    options = LocalMember("", pid, files).options()
+    if not (options and options.config_file):
+        return None
+    file = files.stat(_inside(files, pid, options.config_file))
+    return inf if file is None else file.st_mtime
 
 
 def _settings(files: Files, pid: int) -> Mapping[str, str] | None:

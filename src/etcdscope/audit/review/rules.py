@@ -69,6 +69,11 @@ SETTINGS: Final = _rules(
         "Set --max-request-bytes=10485760 or less, once no client writes larger values.",
     ),
     ("flags-drift", "All members have the same settings", "Set the same values on all members."),
+    (
+        "config-file-changed",
+        "Each member runs with its present configuration file",
+        "Restart one member at a time, each after etcdscope ok-to-stop. Then run the audit again.",
+    ),
     ("version-skew", "All members run the same version", "Finish the upgrade."),
     ("version-known-bad", "The version has no known defect", "Upgrade to the newest patch."),
     (
@@ -80,5 +85,6 @@ SETTINGS: Final = _rules(
 REVIEW_RULES: Final = RESTART | RECOVERY | CAPACITY | SETTINGS
 ALL_RULES: Final = REVIEW_RULES | RULES
 SETS_FLAGS: Final = frozenset({*SETTINGS, "quota-exceeds-disk"}) - {
-    *("compaction-stalled", "end-of-life", "version-known-bad", "version-skew")
+    *("compaction-stalled", "config-file-changed"),
+    *("end-of-life", "version-known-bad", "version-skew"),
 }

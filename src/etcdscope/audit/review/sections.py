@@ -32,11 +32,13 @@ class ReviewFacts(Struct, frozen=True, kw_only=True):
     """What an audit reads in addition to the monitor.
 
     ``settings``: by member id, all that its process was started with.
+    ``changed``: the members whose configuration file has changed since.
     ``restored_at``: the last test restore; 0 if none is recorded, None if that is unknown.
     ``kubernetes``: its keys were found. ``how_to_change``: where the platform sets flags.
     """
 
     settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    changed: tuple[str, ...] = ()
     restored_at: float | None = None
     kubernetes: bool = False
     how_to_change: str = ""
@@ -58,7 +60,12 @@ def review(
         "recovery": recovery_lines(window, _findings(state), facts.restored_at),
         "capacity": capacity_lines(past.window, _findings(past)),
         "settings": settings_lines(
-            window, _findings(state), state.limits, {*facts.settings}, kubernetes=kubernetes
+            window,
+            _findings(state),
+            state.limits,
+            {*facts.settings},
+            facts.changed,
+            kubernetes=kubernetes,
         ),
     }
     accepted = {one.cause: one.accepted for one in past.incidents if one.accepted}

@@ -50,10 +50,14 @@ def settings_lines(
     findings: Sequence[Finding],
     limits: Mapping[str, Limits],
     known: set[str],
+    changed: Sequence[str],
     *,
     kubernetes: bool,
 ) -> Iterator[AuditLine]:
-    """``known``: the members whose flags in the window include their variables and files."""
+    """``known``: the members whose flags in the window include their variables and files.
+
+    ``changed``: those whose configuration file no longer shows what they run with.
+    """
     given = {member.id: flags(window, member.id) for member in window.members}
     settings = {m: one for m, one in given.items() if one is not None and "config-file" not in one}
     yield from _of_raft(window, limits, known)
@@ -65,10 +69,13 @@ def settings_lines(
     yield from snapshot_lines(window, settings, known)
     yield from lines_of(window, findings, {"flags-drift"}) or _differences(window, settings, known)
     yield from _versions(window, findings)
-    unseen = [member for member in window.members if member.id not in known]
-    remedy = f"{ON_THEIR_HOSTS} A file that has changed since the start does not count."
+    if changed:
+        value = f"The configuration file has changed on {window.labels(changed)} without a restart."
+        basis = "The settings in effect are unknown, so an earlier finding may still hold."
+        yield judged("config-file-changed", "advice", value, basis)
+    unseen = [member for member in window.members if member.id not in {*known, *changed}]
     yield from not_seen_of(
-        window, "flags-drift", "variables and configuration files", unseen, remedy
+        window, "flags-drift", "variables and configuration files", unseen, ON_THEIR_HOSTS
     )
 
 

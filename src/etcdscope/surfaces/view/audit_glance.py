@@ -1,10 +1,11 @@
 """The audit of a cluster as the fleet shows it, without a request to etcd."""
 
 import logging
+from collections.abc import Iterator
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from etcdscope.audit.review.lines import AuditSection, section_of
+from etcdscope.audit.review.lines import TO_ACT_ON, AuditLine, AuditSection, section_of
 from etcdscope.audit.review.sections import ReviewFacts, review
 from etcdscope.diagnose.step import State
 from etcdscope.model.records import replace
@@ -40,19 +41,29 @@ class AuditGlance:
             self._show((), now)
 
     def _review(self, state: State) -> tuple[AuditSection, ...]:
-        now = state.window.now
-        audited = self._audited if now - self._audited_at < _KEPT_SECONDS else ()
-        restores = [line for one in audited for line in one.lines if line.id == "restore-test"]
+        audited = self._audited if state.window.now - self._audited_at < _KEPT_SECONDS else ()
+        kept = {one.id: one.lines for one in audited}
         reviewed = (
-            section_of(one.id, (*one.lines, *restores), "") if one.id == "recovery" else one
+            section_of(one.id, (*one.lines, *kept[one.id]), "") if kept.get(one.id) else one
             for one in review(state, ReviewFacts())
         )
         return *reviewed, *(one for one in audited if one.id == "security")
 
-    def remember(self, report: "AuditReport", now: float) -> None:
-        self._audited, self._audited_at = report.sections, now
-        self._show(report.sections, now)
+    def remember(self, report: "AuditReport", state: State) -> None:
+        """Keep what the agent cannot find by itself, such as a setting in a member's file."""
+        seen = (line for one in review(state, ReviewFacts()) for line in one.lines)
+        own = {line.id for line in seen if line.level in TO_ACT_ON}
+        self._audited = tuple(
+            replace(one, lines=tuple(line for line in _worth_keeping(one) if line.id not in own))
+            for one in report.sections
+        )
+        self._audited_at = state.window.now
+        self._show(report.sections, state.window.now)
 
     def _show(self, sections: tuple[AuditSection, ...], now: float) -> None:
         self.sections = tuple(replace(one, lines=(), how_to_change="") for one in sections)
         self._reviewed_at = now
+
+
+def _worth_keeping(section: AuditSection) -> Iterator[AuditLine]:
+    return (line for line in section.lines if line.level in TO_ACT_ON or line.id == "restore-test")
