@@ -7,10 +7,11 @@ silence only after rafthttp's read timeout of 5 s.
 
 from collections.abc import Sequence
 from itertools import pairwise
+from math import inf
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.agent_lag import longest_lag
+from etcdscope.detect.facts.agent_lag import longest_lag, max_read_age
 from etcdscope.detect.facts.distance import travel_time
 from etcdscope.detect.facts.leader import leader, leader_signal
 from etcdscope.detect.facts.liveness import others_responding, responds
@@ -150,7 +151,8 @@ def not_following(window: Window, member: str, leader_id: str) -> NotFollowing |
     points = window.points(member, RAFT_LEAD)
     followed = [p.at for p in points if p.value == leader_id]
     agreed_at = min(_followed_since(window, m, leader_id) for m in agreeing)
-    since = max([agreed_at, *followed[-1:]])
+    seen_at = sorted(_seen_since(window, m) for m in agreeing)[window.quorum - 1]
+    since = max([agreed_at, seen_at, *followed[-1:]])
     poll_times = [p.at for p in points if p.at > since]
     return (
         NotFollowing(since, poll_times[-1] - poll_times[0], agreeing, poll_times[0])
@@ -174,6 +176,13 @@ def _followed_since(window: Window, member: str, leader_id: str) -> float:
             break
         since = point.at
     return since
+
+
+def _seen_since(window: Window, member: str) -> float:
+    """Return when the member's responses last resumed. Before that it may have been frozen."""
+    longest = max_read_age(window) + travel_time(window, member)
+    times = reversed([point.at for point in window.points(member, RAFT_LEAD)])
+    return next((later for later, earlier in pairwise(times) if later - earlier > longest), -inf)
 
 
 def received_growth(window: Window, peer: str, member: str, since: float) -> float | None:

@@ -161,3 +161,21 @@ def test_late_agent_reports_an_unreachable_member_between_its_rare_probes(
     )
 
     assert found(member_unreachable, seen) == ([("m2", "warning")] if unreachable else [])
+
+
+@pytest.mark.parametrize(
+    ("answers", "isolated"),
+    [
+        pytest.param((21.0, 0.1), False, id="they were frozen, and have just woken"),
+        pytest.param((21.0, 1.0, 0.5, 0.1), False, id="it has had no time to hear from them"),
+        pytest.param((21.0, 4.0, 2.0, 0.1), True, id="it still has no leader"),
+        pytest.param((12.1, 9.6, 7.1, 4.6, 2.6, 0.1), True, id="they have answered all along"),
+    ],
+)
+def test_a_member_is_isolated_only_while_the_others_are_seen_to_have_a_leader(answers, isolated):
+    followed = {RAFT_LEAD: ago(*((age, "m1") for age in answers))}
+    alone = {RAFT_LEAD: ago((21.0, "m1"), *((age, "") for age in (18, 12, 6, 3, 0.7, 0.05)))}
+
+    seen = window({"m1": LEADS | followed, "m2": FOLLOWS | followed, "m3": CUT | alone})
+
+    assert found(member_isolated, seen) == ([("m3", "warning")] if isolated else [])
