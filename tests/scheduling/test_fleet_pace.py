@@ -10,6 +10,10 @@ from tests.simulation.client import SimHeartbeat
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
+from etcdscope.model.records import replace
+from etcdscope.model.source import SourceName
+from etcdscope.monitoring import engine
+from etcdscope.monitoring.own_lag import EVIDENCE_OF_FAULTS, with_ranges
 from etcdscope.scheduling.turns import TurnQueue
 
 pytestmark = pytest.mark.replay
@@ -95,3 +99,18 @@ def test_a_starved_agent_of_a_fleet_names_both_members_of_a_lost_quorum():
 
     last = [event.incident for event in result.events if event.incident][-1]
     assert last.summary == "Quorum lost: 2 of 3 members are unreachable (m2 and m3)"
+
+
+def test_the_canary_reads_resume_although_lag_leaves_each_response_time_in_doubt():
+    def in_doubt(reading, lag):
+        observations = tuple(
+            replace(one, value=one.value + 0.5) if one.signal in EVIDENCE_OF_FAULTS else one
+            for one in reading.observations
+        )
+        return with_ranges(replace(reading, observations=observations), lag + 0.5)
+
+    with patch.object(engine, "with_ranges", in_doubt):
+        result = run("60s end")
+
+    polls = Counter(source for at, source, _ in result.polls if at >= 30)
+    assert polls[SourceName.RAFTVARS] <= 9

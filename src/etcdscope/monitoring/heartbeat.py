@@ -122,12 +122,14 @@ class Heartbeats:
         self.keep_only(())
 
     def _start(self, source: HeartbeatSource, expected: ExpectedReply, window: Window) -> None:
-        member = window.endpoints[expected.endpoint]
+        member, profile = window.endpoints[expected.endpoint], self._timers.schedule.profile
+        # A fleet's lag must not count, since only the heartbeats can end it.
+        times = Window.numbers if profile is FLEET else upper_ends
         reads, statuses = (
-            upper_ends(window, member, signal, BASELINE_SECONDS)
+            times(window, member, signal, over=BASELINE_SECONDS)
             for signal in (LINEARIZABLE_SECONDS, STATUS_SECONDS)
         )
-        thresholds = DelayThresholds.after(reads or statuses, self._timers.schedule.profile)
+        thresholds = DelayThresholds.after(reads or statuses, profile)
         if thresholds.usual > MAX_USUAL_SECONDS:
             return
         if request := source.request(expected, partial(self._on_reply, expected.endpoint)):
