@@ -3,6 +3,7 @@
 import pytest
 from tests.simulation.run import events_of, run_scenario
 from tests.simulation.scenario import parse
+from tests.virtual_time import T0
 
 from etcdscope.model.incident import EventKind
 
@@ -50,3 +51,18 @@ def test_a_mild_lack_of_cpu_that_lag_could_explain_is_not_healthy():
     said = {shown.verdict.sentence for shown in run.shown if shown.at > 10}
     assert said
     assert all("m3 may be slow, but etcdscope runs too late to tell" in one for one in said)
+
+
+@pytest.mark.parametrize(
+    ("events", "frozen_at"),
+    [
+        pytest.param("2s lag=2s\n25s m2 frozen\n36s end", 25, id="lag"),
+        pytest.param("5s agent stalls for=20s\n24s m2 frozen\n30s end", 24, id="pause"),
+    ],
+)
+def test_a_silence_is_dated_from_the_first_request_without_a_response(events, frozen_at):
+    incidents = (event.incident for event in events_of(parse(f"{CLUSTER}\n{events}")))
+    frozen = next(one for one in incidents if one and one.cause == "member-frozen")
+
+    (stop,) = (one for one in frozen.disruptions if one.blocks_writes)
+    assert stop.began - T0 == pytest.approx(frozen_at, abs=2.5)

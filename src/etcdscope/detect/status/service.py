@@ -9,12 +9,19 @@ from itertools import groupby
 from math import inf
 from typing import Final, NamedTuple
 
-from etcdscope.detect.facts.agent_lag import max_read_age, may_poll_less, range_widths, upper_ends
-from etcdscope.detect.facts.distance import latency
+from etcdscope.detect.facts.agent_lag import (
+    longest_lag,
+    max_read_age,
+    may_poll_less,
+    range_widths,
+    upper_ends,
+)
+from etcdscope.detect.facts.distance import latency, travel_time
 from etcdscope.detect.facts.leader import leader, leader_reported_by, leader_signal
-from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, silence_duration
+from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, responds, silence_duration
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach, unasked_majority
 from etcdscope.detect.facts.responses import responds_slowly
+from etcdscope.detect.facts.silence import silent_since
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.knowledge.thresholds import SLOW_REQUEST_SECONDS
 from etcdscope.model.reading import Failure
@@ -95,10 +102,18 @@ def _without_leader(window: Window, member: str, one: MemberStatus) -> ServiceSi
 
 
 def silent_seconds(window: Window, member: str) -> float:
-    """The member may have worked until just before the first scrape that failed."""
+    """The member may have worked until just before the first scrape that failed.
+
+    Lag delays the proof of a silence, but does not shorten it. Only one delay can have come between
+    the last response and the first request without one.
+    """
     if is_out_of_reach(window, member):  # it has always been silent
         return 0.0
-    return max(silence_duration(window, member) - window.interval, 0.0)
+    seconds = silence_duration(window, member) - window.interval
+    if may_poll_less(window) and not window.through_prometheus and not responds(window, member):
+        elapsed = window.now - silent_since(window, member)
+        seconds = max(seconds, elapsed - longest_lag(window, elapsed) - travel_time(window, member))
+    return max(seconds, 0.0)
 
 
 @cached_per_window
