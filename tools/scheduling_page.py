@@ -70,7 +70,7 @@ A *covered* member also gets its canary read every second. In a fleet, the membe
 take turns, so that each gets it every {canary:g} s.
 A cluster is *steady* if all its members are covered, no fault is suspected, and no warning is open.
 A member is *impaired* if it responds but fails its clients, and an incident says that it is
-isolated, or names a cause that the scrapes measure, such as a slow disk.
+isolated or has a slow disk. No other fault may harm clients, or need frequent polls.
 A rationed cluster with missing or impaired members is *settled* if an incident names each of them,
 and no fault has changed for {settled:g} s. It is then steady too, if its other members are covered.
 [The scrape interval](usage.md#scrape-interval) can be changed.

@@ -57,6 +57,13 @@ def test_a_settled_cluster_sees_the_end_of_its_fault_and_a_second_one(fault, the
     assert event in [page[:2] for page in pages(run) if page[2] > 51.2]
 
 
+@pytest.mark.parametrize("faults", [["12s m3 starved"], ["12s m2 isolated", "20s m3 starved"]])
+def test_a_member_that_lacks_cpu_keeps_the_polls_that_time_its_responses(faults):
+    run = rationed(*faults, "70s end")
+
+    assert max(intervals(run, SourceName.RAFTVARS, "m3")) <= 1.0
+
+
 def test_a_later_symptom_is_no_change_of_the_faults():
     evaluations = swept(ScenarioEvent(5.0, "m3", "isolated"), seconds=25)
 

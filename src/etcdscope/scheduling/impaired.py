@@ -3,13 +3,17 @@
 from typing import Final
 
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.families.disks.backend import backend_commit_slow
+from etcdscope.detect.families.disks.disk import wal_fsync_slow
 from etcdscope.detect.status.cluster import failing_voters
-from etcdscope.detect.traits import Trait
+from etcdscope.diagnose.causes import HARM_CLIENTS, ISOLATED
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.signal import STATUS_SECONDS
 from etcdscope.model.source import SourceName
 
+# A member that lacks CPU is not among them: only its response times show that its disk is fine.
+_IMPAIRING: Final = ISOLATED | {wal_fsync_slow.id, backend_commit_slow.id}
 _FREQUENT_SOURCES: Final = frozenset({SourceName.RAFTVARS, SourceName.PROBE, SourceName.PORTS})
 
 
@@ -21,23 +25,26 @@ def needs_frequent_polls(detector: Detector) -> bool:
 
 
 def impaired_endpoints(state: State) -> frozenset[str]:
-    """Return the failing voters that are isolated, or whose cause the scrapes measure.
+    """Return the failing voters that are isolated, or have a slow disk.
 
-    There are none while a finding that is no part of their incidents needs frequent polls.
+    There are none beside another fault that harms clients, or that needs frequent polls.
     """
     failing = {Subject.member(member) for member in failing_voters(state.window)}
     found = {finding.key for finding in state.judged.findings}
-    causes = {cause for cause, _ in found}
-    sampled = {d.id: d for d in state.detectors if d.id in causes and needs_frequent_polls(d)}
     followed = [
         entry
         for entry in state.tracking.open
         if entry.cause in found
-        and (one := entry.incident).severity > Severity.INFO
-        and one.subject in failing
-        and (one.cause not in sampled or Trait.ISOLATED in sampled[one.cause].traits)
+        and entry.incident.severity > Severity.INFO
+        and entry.incident.subject in failing
+        and entry.incident.cause in _IMPAIRING
     ]
-    if any(cause in sampled for cause, _ in found.difference(*(entry.keys for entry in followed))):
+    explained = {key for entry in followed for key in entry.keys}
+    others = [one for one in state.judged.findings if one.key not in explained]
+    if any(one.severity > Severity.INFO and one.detector in HARM_CLIENTS for one in others):
+        return frozenset()
+    causes = {one.detector for one in others}
+    if any(needs_frequent_polls(one) for one in state.detectors if one.id in causes):
         return frozenset()
     members = {entry.incident.subject.name for entry in followed}
     return frozenset(url for url, member in state.window.endpoints.items() if member in members)
