@@ -5,6 +5,8 @@ from itertools import chain
 from statistics import median
 from typing import Final
 
+from etcdscope.detect.facts.agent_lag import timing_error
+from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.status.service import WAITING_SECONDS, latest_reads
 from etcdscope.model.knowledge.thresholds import SLOW_REQUEST_SECONDS, SLOW_STEP_SECONDS
@@ -54,7 +56,10 @@ def _slow_reads(window: Window, member: str, one: MemberStatus) -> Slowness | No
         return None
     reads = latest_reads(window, member)
     slow = [read for read in reads if read.bad or read.seconds >= SLOW_REQUEST_SECONDS]
-    latest = [read.seconds >= SLOW_REQUEST_SECONDS for read in reads[-SLOW_READS_IN_A_ROW:]]
+    # The jitter of the agent's own path, and lag that it has not noticed, are still in these times.
+    way = latency(window, member)
+    error = way.upper_seconds - way.min_seconds + timing_error(window, member)
+    latest = [read.seconds - error >= SLOW_REQUEST_SECONDS for read in reads[-SLOW_READS_IN_A_ROW:]]
     if not slow or not (is_badly or sum(latest) == SLOW_READS_IN_A_ROW):
         return None
     # The reads that failed during an absence do not time those after it.
