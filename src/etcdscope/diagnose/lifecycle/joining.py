@@ -16,11 +16,11 @@ from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
     ABSENT,
     AFTER_OUTAGE,
+    CUT,
     DISTURBING,
     DURING_RECOVERY,
     EPISODIC,
     INDEPENDENT_FAULTS,
-    ISOLATED,
     NEEDS_MEMBERS_BACK,
     NETWORK,
     ONE_INCIDENT_PER_CLUSTER,
@@ -255,13 +255,14 @@ def _recovery_seconds(case: Case) -> float:
     """Return for how long the finding may outlast the cause.
 
     Planned work must not hide a member that fails after its restart. An outage that is over must
-    not hide a member that is still cut off, because its page names no such member. A hang that is
-    over must not hide that the disk is still slow.
+    not hide a member or a link that is still cut off, because its page names neither. A hang that
+    is over must not hide that the disk is still slow.
     """
     of_storage = {case.incident.cause, case.finding.detector} <= STORAGE
     if (case.planned or of_storage) and case.finding.detector in INDEPENDENT_FAULTS:
         return RECONNECT_SECONDS
-    if case.incident.cause in NEEDS_MEMBERS_BACK and case.finding.detector in ISOLATED:
+    is_cut = case.finding.detector in CUT and not (case.finding.aftermath or case.finding.latent)
+    if case.incident.cause in NEEDS_MEMBERS_BACK and is_cut:
         return 2 * RECONNECT_SECONDS  # an election comes first
     return RECOVERY_SECONDS
 
