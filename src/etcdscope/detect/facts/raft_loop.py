@@ -57,6 +57,9 @@ class BlockedRaftLoop(Struct, frozen=True):
     was_leader: bool  # whether Maintenance.Status reports this member as leader
     may_be_older: bool = False  # no poll has seen the loop work, as after a restart of the agent
 
+    def duration_text(self, now: float) -> str:
+        return f"{'at least ' * self.may_be_older}{now - self.since:.1f} s"
+
 
 @cached_per_window
 def blocked_raft_loop(

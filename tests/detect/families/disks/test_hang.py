@@ -3,6 +3,7 @@
 import pytest
 from tests.detect.windows import Signals, ago, counted, found, window
 
+from etcdscope.detect.families.disks.disk import storage_stalled_together
 from etcdscope.detect.families.disks.hang import disk_hung
 from etcdscope.model.signal import (
     LEADER,
@@ -89,6 +90,26 @@ def test_hung_quorum_is_critical() -> None:
     seen = window({"m1": STANDS, "m2": STANDS, "m3": MOVES})
 
     assert found(disk_hung, seen) == [("m1", "critical"), ("m2", "critical")]
+
+
+HUNG_BEFORE = raft([12] * 8, [23] * 8)
+
+
+@pytest.mark.parametrize(
+    ("m1", "m2", "is_lower_bound"),
+    [
+        pytest.param(STANDS, STANDS, False, id="both were seen to stop"),
+        pytest.param(HUNG_BEFORE, HUNG_BEFORE, True, id="both hung before the first poll"),
+        pytest.param(HUNG_BEFORE, STANDS, False, id="the later one was seen to stop"),
+    ],
+)
+def test_a_hang_whose_start_was_not_seen_has_lasted_at_least_that_long(m1, m2, is_lower_bound):
+    seen = window({"m1": m1, "m2": m2, "m3": MOVES})
+
+    (together,), (_, of_m2) = storage_stalled_together(seen), disk_hung(seen)
+
+    assert ("nothing written for at least" in together.summary) is is_lower_bound
+    assert ("nothing written for at least" in of_m2.summary) is is_lower_bound
 
 
 @pytest.mark.parametrize(

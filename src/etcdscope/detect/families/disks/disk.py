@@ -315,15 +315,17 @@ def storage_stalled_together(window: Window, limits: Limits) -> Iterator[Finding
 
 
 def _check_hung_disks(window: Window) -> Finding | None:
-    hung = {m.id: hang.since for m in window.voters if (hang := blocked_raft_loop(window, m.id))}
+    hung = {m.id: hang for m in window.voters if (hang := blocked_raft_loop(window, m.id))}
     if len(hung) < 2 or len(window.voters) - len(hung) >= window.quorum:
         return None
-    seconds = {member: round(window.now - since, 1) for member, since in hung.items()}
+    seconds = {member: round(window.now - hang.since, 1) for member, hang in hung.items()}
+    # The last disk to hang has stopped the writes.
+    last = max(hung.values(), key=lambda hang: hang.since)
     return Finding(
         CLUSTER,
         Severity.CRITICAL,
         f"The disks of {window.labels(hung)} hang: nothing written for"
-        f" {min(seconds.values()):.1f} s, so every write waits",
+        f" {last.duration_text(window.now)}, so every write waits",
         tuple(
             window.evidence(
                 m,

@@ -125,7 +125,7 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
             if blocks_writes or len(working) < window.quorum
             else Severity.WARNING,
             f"Disk of {window.label(member)} hangs: nothing written for"
-            f" {'at least ' * hang.may_be_older}{seconds:.1f} s{note}",
+            f" {hang.duration_text(window.now)}{note}",
             tuple(_hang_evidence(window, member, hang, seconds, limits)),
             ruled_out=(
                 RuledOut("member-frozen", "/debug/vars still answers"),
