@@ -35,7 +35,15 @@ from etcdscope.detect.status.transitions import MAX_STALL_SECONDS
 from etcdscope.detect.status.voters import voters
 from etcdscope.detect.status.wording import UNCONFIRMED
 from etcdscope.detect.traits import Trait
-from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
+from etcdscope.model.finding import (
+    CLUSTER,
+    Alternative,
+    Finding,
+    Limits,
+    RuledOut,
+    Severity,
+    Subject,
+)
 from etcdscope.model.incident import Step
 from etcdscope.model.links import DirectionStatus, LinkState, both_ways, link_of
 from etcdscope.model.signal import LEADER, PEER_RECEIVED_BYTES, RAFT_LEAD, RAFT_STATE
@@ -106,6 +114,14 @@ def _silent_seconds(window: Window, member: str) -> float:
     return window.now - max(starts, default=window.now)
 
 
+def _excluded_causes(window: Window, member: str) -> tuple[tuple[str, Subject], ...]:
+    """A member whose disk hangs still sends keepalives, so no disk explains their absence."""
+    if member not in network(window).blame.cut_off:
+        return ()
+    hung = (("disk-hung", Subject.member(m.id)) for m in window.voters if m.id != member)
+    return (*hung, ("storage-stalled-together", CLUSTER))
+
+
 def _cut_off_finding(window: Window, member: str) -> Finding:
     """Build the finding from the links alone, for when no quorum follows a leader, or not yet."""
     links, name = network(window), window.label(member)
@@ -124,6 +140,7 @@ def _cut_off_finding(window: Window, member: str) -> Finding:
         (window.evidence(member, PEER_RECEIVED_BYTES, 0.0, says="not even keepalives"),),
         ruled_out=(RuledOut("member-down", f"{name} answers etcdscope"),),
         confidence=0.85,
+        not_caused_by=_excluded_causes(window, member),
     )
 
 
@@ -249,6 +266,7 @@ def _isolation_finding(
         if lost
         else "Wait two seconds: if a peer's received bytes grow, only a link is cut.",
         variant="" if is_proven else UNCONFIRMED,
+        not_caused_by=_excluded_causes(window, member),
     )
 
 
