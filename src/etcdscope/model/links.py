@@ -56,6 +56,7 @@ class DirectionStatus(Struct, frozen=True):
     ``retry_by``: by when TCP has retried after the last fault. ``awaits_retry``: that may be why
     it is, or becomes, silent.
     ``delays``: when messages arrived after a stall, recently.
+    ``repairs``: when it carried something again after both directions had been silent, recently.
     """
 
     state: LinkState = LinkState.UNKNOWN
@@ -64,6 +65,7 @@ class DirectionStatus(Struct, frozen=True):
     retry_by: float = -inf
     awaits_retry: bool = False
     delays: tuple[float, ...] = ()
+    repairs: tuple[float, ...] = ()
 
     @property
     def is_silent(self) -> bool:

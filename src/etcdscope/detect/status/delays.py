@@ -9,6 +9,7 @@ from etcdscope.detect.facts.disk import has_slow_fsyncs
 from etcdscope.detect.facts.peer_traffic import LOOKBACK_SECONDS
 from etcdscope.detect.facts.waits import waits
 from etcdscope.detect.status.members import status
+from etcdscope.detect.status.transitions import is_cut_both_ways
 from etcdscope.model.links import Direction, Link, both_ways, link_of
 from etcdscope.model.timeseries.window import Window
 
@@ -43,14 +44,25 @@ def delays(
         direction: times
         for direction, found in late.items()
         if found
-        and (times := tuple(sorted(at for at in found if at > _back_at(window, *direction))))
+        and (times := _without_recoveries(window, direction, found))
         and not any(waits(window, end).is_slow_without_disk for end in direction)
         and not has_slow_fsyncs(window, direction[0], LOOKBACK_SECONDS)
     }
 
 
-def _back_at(window: Window, *ends: str) -> float:
-    return max(status(window, end).away.until for end in ends) + SAME_STALL_SECONDS
+def _without_recoveries(
+    window: Window, direction: Direction, times: Sequence[float]
+) -> tuple[float, ...]:
+    """Leave out the backlog that arrives when a member returns, or when a cut is repaired."""
+    back_at = max(status(window, end).away.until for end in direction) + SAME_STALL_SECONDS
+    both = (window.network.direction(*one) for one in (direction, direction[::-1]))
+    repairs = [at for one in both for at in one.repairs]
+    repairs += [window.now] if is_cut_both_ways(window, direction) else []
+    return tuple(
+        at
+        for at in sorted(times)
+        if at > back_at and all(abs(at - repair) > SAME_STALL_SECONDS for repair in repairs)
+    )
 
 
 def separate(times: Sequence[float]) -> list[float]:

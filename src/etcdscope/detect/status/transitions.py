@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from etcdscope.detect.status.directions import LinkSample
+from etcdscope.detect.facts.peer_traffic import LOOKBACK_SECONDS
+from etcdscope.detect.status.directions import MIN_CUT_SECONDS, LinkSample
 from etcdscope.detect.status.members import status
 from etcdscope.model.links import (
     Direction,
@@ -58,7 +59,17 @@ def next_status(
         since,
         retry_by=retry_by,
         awaits_retry=awaits_retry and not is_settled,
+        repairs=(
+            *(at for at in before.repairs if at > now - LOOKBACK_SECONDS),
+            *([now] if is_cut_both_ways(window, direction) and not seen.is_silent else []),
+        ),
     )
+
+
+def is_cut_both_ways(window: Window, direction: Direction) -> bool:
+    """Return whether the link was silent at the last scrapes. Loss stalls each connection alone."""
+    both = (window.network.direction(*one) for one in (direction, direction[::-1]))
+    return all(one.is_silent and window.now - one.since >= MIN_CUT_SECONDS for one in both)
 
 
 def _retries(
