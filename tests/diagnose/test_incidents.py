@@ -296,7 +296,7 @@ def test_closed_incident_reports_its_duration() -> None:
     following.see(seconds=5)
     (closed,) = [e.incident for e in following.told if e.incident and e.incident.closed_at]
 
-    assert closed.note == "Over after 31 s."
+    assert closed.note == "Over after 30 s."
 
 
 def test_commands_are_filled_with_what_is_known() -> None:

@@ -81,7 +81,7 @@ def test_an_outage_names_a_member_whose_fault_has_no_incident():
             replace(HEALTHY, level=Level.UNKNOWN),
             (),
             "etcd could survive fewer failures: member m2 was frozen",
-            "Recovered. Over after 71 s.",
+            "Recovered. Over after 69 s.",
         ),
     ],
 )

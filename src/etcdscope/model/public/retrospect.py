@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from etcdscope.model.disruption import Disruption, Harm, merge
+from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Severity
 from etcdscope.model.impact import harmful, separate_outages
 from etcdscope.model.incident import Incident
@@ -34,18 +35,33 @@ def began_at(incident: Incident) -> float:
 def over_at(incident: Incident, now: float) -> float:
     """Return when clients were served again, which is before the incident closes.
 
-    A fault that outlasts its disruptions, or that had none, is over when its incident closes.
+    A fault that outlasts its disruptions, or that had none, is over when it was last seen.
     """
     end, disruptions = incident.closed_at or now, _own_disruptions(incident)
     if not disruptions:
-        return end
+        return _fault_ended_at(incident, end)
     last = max(one.until for one in disruptions)
     seen_at = incident.episode.span.seen_at if incident.episode else end
     went_on_unobserved = any(
         one.harm is Harm.UNOBSERVED and one.began <= last < min(one.until, seen_at)
         for one in incident.disruptions
     )
-    return end if went_on_unobserved or seen_at - last > _LINGERING_SECONDS else min(last, end)
+    outlasts = went_on_unobserved or seen_at - last > _LINGERING_SECONDS
+    return _fault_ended_at(incident, end) if outlasts else min(last, end)
+
+
+def _fault_ended_at(incident: Incident, end: float) -> float:
+    """Leave out the wait for its return, but not a time in which it may have gone on unobserved."""
+    episode = incident.episode
+    if episode is None or episode.ongoing or incident.severity is Severity.INFO:
+        return end
+    seen_at = episode.span.seen_at
+    unobserved = (
+        one.until
+        for one in incident.disruptions
+        if one.harm is Harm.UNOBSERVED and one.began <= seen_at + EPISODE_GAP_SECONDS
+    )
+    return min(max([seen_at, *unobserved]), end)
 
 
 def present_outage_since(incident: Incident) -> float | None:
