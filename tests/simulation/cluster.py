@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 from itertools import accumulate, permutations
+from typing import NamedTuple
 
 from tests.simulation.distance import Distance
 from tests.simulation.rights import User
@@ -38,6 +39,8 @@ FSYNCS_PER_READ = 2.7
 # A member that responded in 400 ms for lack of CPU measured fsyncs of 200 ms.
 FSYNC_SHARE_OF_CPU_WAIT = 0.5
 STARVED_CORES = 0.02
+# A leader sends so many appends to a follower that acknowledges none.
+MAX_INFLIGHT = 512
 
 
 class Process(Enum):
@@ -143,6 +146,15 @@ class Run:
     code: int
 
 
+class RaftView(NamedTuple):
+    """A member's raft state, as /debug/vars shows it."""
+
+    role: Role
+    term: int
+    lead: str
+    commit: float
+
+
 @dataclass
 class SimMember:
     """One member: its process, its network, its raft state and its counters."""
@@ -163,7 +175,8 @@ class SimMember:
     resets_connections: bool = False
     isolated: bool = False
     hidden: tuple[str, ...] = ()  # the ports that the agent cannot reach
-    disk_hangs: bool = False  # its raft is frozen, but its streams and /metrics work
+    disk_hangs: bool = False  # its raft loop is blocked, but its streams and /metrics work
+    unsaved: RaftView | None = None  # what its raft has learned from a leader meanwhile
     polled_late: bool = False
     host_lost: bool = False
     role: Role = Role.FOLLOWER
@@ -200,6 +213,10 @@ class SimMember:
     def alive(self) -> bool:
         """Return whether its raft runs."""
         return self.process is RUNNING and not self.host_lost
+
+    @property
+    def raft(self) -> RaftView:
+        return self.unsaved or RaftView(self.role, self.term, self.lead, self.index_committed)
 
     @property
     def alone(self) -> bool:
@@ -406,6 +423,8 @@ class SimCluster:
             if m.alive:
                 self._tick(m)
         self._replicate(passed)
+        for m in listed:
+            m.unsaved = self._unsaved(m) if m.disk_hangs else None
         for a, b in permutations(listed, 2):
             self._stream(a, b, passed)
 
@@ -496,6 +515,15 @@ class SimCluster:
             if m is leader and (m.conditions.responds_in >= 0.2 or m.conditions.fsync >= 0.25):
                 m.counters.late_heartbeats += 3 * passed
 
+    def _unsaved(self, m: SimMember) -> RaftView | None:
+        """Raft receives messages while the disk hangs. A new leader waits for a first reply."""
+        leader = self.leader
+        if leader is None or leader.term < m.term or not self._has_streams(leader, m):
+            return m.unsaved
+        sent = min(leader.index_committed, m.index_committed + MAX_INFLIGHT)
+        commit = sent if leader.term == m.term else m.raft.commit
+        return RaftView(Role.FOLLOWER, leader.term, leader.id, commit)
+
     def _stream(self, a: SimMember, b: SimMember, passed: float) -> None:
         """Update what ``a`` knows of its streams to ``b``."""
         if not (a.alive or a.disk_hangs):
@@ -548,14 +576,17 @@ class SimCluster:
     def _count_received(self, a: SimMember, b: SimMember, passed: float) -> None:
         counters = a.counters
         counters.keepalives += self._keepalives(b, passed) * a.keepalive_bytes
-        if a.alive and b.alive:
-            if int(self.now / PROBER_SECONDS) != int((self.now - passed) / PROBER_SECONDS):
+        if b.alive:
+            if a.alive and int(self.now / PROBER_SECONDS) != int(
+                (self.now - passed) / PROBER_SECONDS
+            ):
                 counters.rtts.setdefault(b.id, Counted()).add(b.conditions.claims, 1.0)
-            if LEADER in (a.role, b.role) or b.role is Role.PRE_CANDIDATE:
+            if b.role in (LEADER, Role.PRE_CANDIDATE) or (a.role is LEADER and a.alive):
                 entries = HEARTBEAT_BYTES + ENTRY_BYTES * self.writes
                 counters.received[b.id] = counters.received.get(b.id, 0.0) + entries * passed
 
     def replicates_to(self, leader: SimMember, peer: SimMember) -> bool:
         """Return whether the leader still sends entries without waiting for each response."""
         _, was_replicating = self._silent_since.get((leader.id, peer.id), (0.0, True))
-        return was_replicating and leader.active.get(peer.id, False)
+        has_not_replied = peer.disk_hangs and peer.term != leader.term
+        return was_replicating and leader.active.get(peer.id, False) and not has_not_replied

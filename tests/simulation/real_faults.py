@@ -48,6 +48,11 @@ REAL_FAULTS = {
     "link-slow": RealFault("latency", "follower", "m2 rtt=300ms", {"delay_s": 0.15}),
     "follower-disk-slow": RealFault("slow-disk", "follower", "m2 fsync=300ms", {"files": "wal"}),
     "leader-disk-slow": RealFault("slow-disk", "leader", "m1 fsync=300ms", {"files": "wal"}),
+    # The writers that use the hung member wait, so the load falls.
+    "follower-disk-hung": RealFault(
+        "disk-hang", "follower", "m2 disk-hangs  writes=40/s", {"files": "wal"}
+    ),
+    "leader-disk-hung": RealFault("disk-hang", "leader", "m1 disk-hangs", {"files": "wal"}),
 }
 
 

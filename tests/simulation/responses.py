@@ -103,13 +103,14 @@ def metrics_page(m: SimMember) -> str:
 
 
 def raft_status(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
-    yield Observation(signal.RAFT_STATE, m.role.value)
-    yield Observation(signal.RAFT_TERM, m.term)
-    yield Observation(signal.RAFT_LEAD, m.lead)
-    yield Observation(signal.RAFT_COMMIT, int(m.index_committed))
+    raft = m.raft
+    yield Observation(signal.RAFT_STATE, raft.role.value)
+    yield Observation(signal.RAFT_TERM, raft.term)
+    yield Observation(signal.RAFT_LEAD, raft.lead)
+    yield Observation(signal.RAFT_COMMIT, int(raft.commit))
     yield Observation(signal.RAFT_APPLIED, _applied_index(m))
     yield Observation(signal.FLAGS, tuple(sorted(m.flags.items())))
-    if m.role is Role.LEADER:
+    if raft.role is Role.LEADER:
         yield Observation(signal.LEAD_TRANSFEREE, m.transferee)
         for peer in cluster.listed:
             yield Observation(signal.PROGRESS_MATCH, int(m.match.get(peer.id, 0)), peer.id)

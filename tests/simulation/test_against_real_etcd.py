@@ -1,4 +1,4 @@
-"""The simulated cluster shows the agent the same signals as real etcd does, for twelve faults."""
+"""The simulated cluster shows the agent the same signals as real etcd does, for fourteen faults."""
 
 import json
 from collections import Counter, defaultdict

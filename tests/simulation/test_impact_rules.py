@@ -76,6 +76,23 @@ def test_a_short_stall_that_ended_the_controllers_sends_one_message(stall):
     assert not violations(stall)
 
 
+@pytest.mark.parametrize(
+    ("name", "cause", "seconds"),
+    [
+        ("hung-disk", "the disk of etcd member m1 does not respond", 14),
+        ("memory-neighbour", "cache.service is taking the memory of etcd member m1", 40),
+    ],
+)
+def test_a_stalled_host_of_the_only_api_server_is_named_with_the_controllers(name, cause, seconds):
+    run = simulated(f"{name}-ends-the-controllers")
+
+    (start, _), (_, text) = told(run)
+    assert start == f"critical: Kubernetes cannot save changes: {cause}"
+    assert f"Kubernetes could not save changes for {seconds} s." in text
+    assert "The scheduler and the controller manager lost their leadership" in text
+    assert not kinds(run)
+
+
 def test_controllers_that_end_while_the_agent_restarts_are_reported():
     ((title, text),) = told(simulated("controllers-end-while-the-agent-restarts"))
 

@@ -134,6 +134,8 @@ def _never_started(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> N
 
 
 def _disk_hangs(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    if not cluster.writes and (leader := cluster.leader):
+        leader.last_index += 1  # only a write can hang
     m.process, m.disk_hangs = Process.FROZEN, True
 
 
