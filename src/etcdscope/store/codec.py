@@ -358,8 +358,7 @@ def _times(column: Packed, rows: int) -> list[float]:
 def _observations(
     shape: _Shape, names: list[str], tally: FrameTally
 ) -> Sequence[tuple[Observation, ...]]:
-    known: list[tuple[Signal, str]] = []
-    columns: list[Sequence[Any]] = []
+    columns: list[Iterable[Observation]] = []
     lossy = False
     packed: Packed
     for (index, key), packed in zip(shape.slots, shape.columns[3:], strict=True):
@@ -368,15 +367,16 @@ def _observations(
             if names[index] not in RETIRED_SIGNALS:
                 tally.signals[names[index]] += shape.rows
             continue
-        known.append((signal, key))
-        columns.append(unpack(packed, shape.rows))
-        lossy = lossy or LOST in columns[-1] if packed[0] in {CONST, PLAIN} else lossy
+        values = unpack(packed, shape.rows)
+        if packed[0] == CONST and values:  # as half of the metrics are
+            columns.append(repeat(Observation(signal, values[0], key), shape.rows))
+            lossy = lossy or values[0] is LOST
+        else:
+            columns.append(map(Observation, repeat(signal), values, repeat(key)))
+            lossy = lossy or (packed[0] == PLAIN and LOST in values)
     if not columns:
         return [()] * shape.rows
-    rows = [
-        tuple([Observation(s, v, k) for (s, k), v in zip(known, row, strict=True)])
-        for row in zip(*columns, strict=True)
-    ]
+    rows = [*zip(*columns, strict=True)]
     if not lossy:
         return rows
     whole = [tuple([seen for seen in row if seen.value is not LOST]) for row in rows]

@@ -1,7 +1,8 @@
 """Advances a window: appends new readings, drops expired data and updates the membership."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any
 
 from etcdscope.model.cluster import MemberList, quorum
 from etcdscope.model.reading import Failure, Reading, TargetHealth, Value
@@ -66,7 +67,7 @@ def _append_readings(
     now: float,
 ) -> Mapping[tuple[str, Signal], Mapping[str, Columns]]:
     new = dict(series)
-    incoming: dict[tuple[str, Signal, str], tuple[list[float], list[Value]]] = {}
+    incoming = defaultdict[tuple[str, Signal, str], list[Any]](list)  # time, value, time, ...
     for reading in readings:
         subject, ended = reading.member or reading.endpoint, reading.ended
         for observation in reading.observations:
@@ -74,16 +75,13 @@ def _append_readings(
             if signal.every:  # restored from the history
                 _append_long_term(new, subject, signal, ended, value)
                 continue
-            if (points := incoming.get(point_key := (subject, signal, observation.key))) is None:
-                incoming[point_key] = [ended], [value]
-            else:
-                points[0].append(ended)
-                points[1].append(value)
+            incoming[subject, signal, observation.key].extend((ended, value))
             if signal in LONG_TERM_SIGNALS:
                 _append_long_term(new, subject, LONG_TERM_SIGNALS[signal], ended, value)
     changed: dict[tuple[str, Signal], dict[str, Columns]] = {}
     shared: SeriesCache = {}
-    for (subject, signal, key), (times, values) in incoming.items():
+    for (subject, signal, key), points in incoming.items():
+        times, values = points[::2], points[1::2]
         if (by_key := changed.get(series_id := (subject, signal))) is None:
             # Copy, so that the old window is unchanged.
             by_key = changed[series_id] = {**series.get(series_id, _NO_SERIES)}
