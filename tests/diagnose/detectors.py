@@ -15,7 +15,7 @@ NAMES = {"a1": "m1", "a2": "m2", "a3": "m3"}
 CONTEXT = Context(
     "c1",
     NAMES,
-    {"": {"endpoints": "http://all"}, "a2": {"endpoints": "http://all", "member": "m2"}},
+    lambda: {"": {"endpoints": "http://all"}, "a2": {"endpoints": "http://all", "member": "m2"}},
 )
 
 

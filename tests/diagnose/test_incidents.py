@@ -321,7 +321,7 @@ def test_commands_are_filled_with_what_is_known() -> None:
 )
 def test_commands_have_nothing_that_a_shell_would_run(value: str, shown: str | None) -> None:
     following = Following()
-    following.context = replace(following.context, blanks={"": {"endpoints": value}})
+    following.context = replace(following.context, blanks=lambda: {"": {"endpoints": value}})
     following.see(DOWN)
     step, _verification = following.incidents[0].runbook
 

@@ -24,7 +24,7 @@ from etcdscope.sinks.wording import brief_details
 from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
 
 CATALOG = {detector.id: detector for detector in DETECTORS}
-CONTEXT = Context("c1", {name: name for name in ("m1", "m2", "m3")}, {})
+CONTEXT = Context("c1", {name: name for name in ("m1", "m2", "m3")})
 
 
 def found(cause, member="", severity=Severity.WARNING):

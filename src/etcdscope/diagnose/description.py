@@ -48,7 +48,8 @@ class Context:
 
     cluster: str
     names: Mapping[str, str]
-    blanks: Mapping[str, Mapping[str, str]]  # placeholder values by member id; "" is the cluster
+    # Returns the placeholder values by member id; "" is the cluster.
+    blanks: Callable[[], Mapping[str, Values]] = field(default=dict, compare=False)
     unseen: tuple[BlindSpot, ...] = ()  # the data that could not be read
     interval: float = 0.0  # the scrape interval in seconds, if the data comes from Prometheus
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
@@ -71,7 +72,7 @@ def describe_incident(
     """Return the incident with title, evidence, effects, alternatives, impact and runbook."""
     root = group.root.finding
     detector = detector_of(group.root, catalog).about(root.subject, root.variant)
-    values = subject_values(root.subject, context.blanks)
+    values = subject_values(root.subject, context.blanks())
     values.update(evidence_values(root.evidence))
     if root.shortage:
         values.update(step_values(root.shortage, member_name(root.shortage.member, context.names)))

@@ -17,7 +17,7 @@ from etcdscope.model.signal_kubernetes import KUBE_LEASES
 from etcdscope.model.text.addresses import host_port, split_url
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.text.regex import regex
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.deletion import LAST_REVISION
 from etcdscope.model.values.kubernetes import UNREADABLE_RESOURCE, Leases
 
@@ -32,6 +32,7 @@ class ShellText(str):
     __slots__ = ()
 
 
+@cached_per_window
 def placeholder_values(window: Window) -> Mapping[str, Values]:
     """Return the known values by hex member id or API server; "" for the cluster."""
     # A Prometheus scrape target is not necessarily a client URL.

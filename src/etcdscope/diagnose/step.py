@@ -113,7 +113,7 @@ class State(Struct, frozen=True):
     reported: Verdict | None = None
     name: str = "unknown"
     unexplained_since: float = inf
-    context: Context = field(default_factory=lambda: Context("unknown", {}, {}))
+    context: Context = field(default_factory=lambda: Context("unknown", {}))
     fit_to: ClusterRunbookRenderer = lambda _, steps, values, __: render_plain_steps(steps, values)
     find_test: FindTest = no_test  # looks up how to distinguish two causes
     polled_at: float = 0.0
@@ -424,7 +424,7 @@ def _context(window: Window, state: State, render: RunbookRenderer) -> Context:
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
-        placeholder_values(window),
+        partial(placeholder_values, window),
         state.judged.blind_spots,
         interval=window.interval,
         wrong_data=members_with_wrong_data(window, state.tracking),

@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Final
+from functools import cache, lru_cache
+from typing import Final, NamedTuple
 
 from etcdscope.diagnose.causes import NEEDS_MEMBERS_BACK
 from etcdscope.diagnose.risks import Redundancy
@@ -15,7 +16,7 @@ from etcdscope.diagnose.titles.effects import (
     present_risk,
 )
 from etcdscope.model.disruption import Disruption, Harm
-from etcdscope.model.finding import CLUSTER, Severity
+from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import follows_an_outage
 from etcdscope.model.records import replace
@@ -37,20 +38,37 @@ _FURTHER_FAULT: Final = ", and there is a further fault"
 _KINDS: Final = {"apiserver": "API server", "endpoint": "the endpoint"}
 
 
+class _About(NamedTuple):
+    """Whom a title names. ``names``: the id and the name of each member."""
+
+    subject: Subject
+    failed_together: tuple[str, ...]
+    names: tuple[tuple[str, str], ...]
+    culprit: str
+
+
 def title_of(incident: Incident, cluster: Redundancy, variant: str = "") -> Title | None:
     """Return the cause of an incident with its risk; None for an unknown cause."""
     if (entry := _entry(incident, variant)) is None:
         return None
     usual, template = entry
     reason, culprit = reason_clause(incident)
-    template = reason or template
-    if incident.failed_together:
+    about = _About(incident.subject, incident.failed_together, (*incident.names.items(),), culprit)
+    return _title(reason or template, usual, incident.severity, about, cluster)
+
+
+@lru_cache(maxsize=1024)
+def _title(
+    template: str, usual: Effect, severity: Severity, about: _About, cluster: Redundancy
+) -> Title:
+    """A title is worded again only when one of these changes."""
+    if about.failed_together:
         template = _in_plural(template)
     template = template.replace("{missing}", _missing(cluster))
-    clause = _clause(template, _blanks(incident, cluster) | {"culprit": culprit})
-    if incident.severity is Severity.INFO:
+    clause = _clause(template, _blanks(about, cluster) | {"culprit": about.culprit})
+    if severity is Severity.INFO:
         return Title(Clause(capitalized(clause.present), capitalized(clause.past)))
-    risk = present_risk(usual, incident.subject, incident.severity, cluster)
+    risk = present_risk(usual, about.subject, severity, cluster)
     return Title(clause, effect_clause(risk, kubernetes=cluster.kubernetes))
 
 
@@ -130,6 +148,7 @@ def _entry(incident: Incident, variant: str = "") -> tuple[Effect, str] | None:
     return next((TITLES[key] for key in (*keys, cause) if key in TITLES), None)
 
 
+@cache
 def effect_clause(effect: Effect, *, kubernetes: bool = False) -> Clause:
     return _clause(effect.value, {"service": "Kubernetes" if kubernetes else "etcd"})
 
@@ -154,10 +173,10 @@ def _missing(cluster: Redundancy) -> str:
     return "too few {etcd}members are working together"
 
 
-def _blanks(incident: Incident, cluster: Redundancy) -> dict[str, str]:
-    subject, etcd = incident.subject, "etcd " if cluster.kubernetes else ""
-    ids = [one for one in (subject.name, subject.to, *incident.failed_together) if one]
-    names = _short_names(ids, incident.names)
+def _blanks(about: _About, cluster: Redundancy) -> dict[str, str]:
+    subject, etcd = about.subject, "etcd " if cluster.kubernetes else ""
+    ids = [one for one in (subject.name, subject.to, *about.failed_together) if one]
+    names = _short_names(ids, dict(about.names))
     name = join_with_and(sorted(names))
     if subject.kind in ("cluster", "self"):
         label = "etcd" if subject.kind == "cluster" else "etcdscope"

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import Final
 
 from etcdscope.model.disruption import KUBERNETES_API, Disruption, Harm, Requests, Witness
@@ -31,6 +32,11 @@ _PART_KINDS: Final = ("apiserver", "member")
 
 def impact_text(disruptions: Sequence[Disruption], *, over: bool = False) -> str:
     """Return the sentences that matter most. ``over``: all are in the past tense."""
+    return _impact_text(tuple(disruptions), over=over)
+
+
+@lru_cache(maxsize=256)
+def _impact_text(disruptions: tuple[Disruption, ...], *, over: bool) -> str:
     return " ".join(impact_sentences(disruptions, over=over, limit=BRIEF_SENTENCES))
 
 
