@@ -21,13 +21,16 @@ from etcdscope.model.reading import Failure, Observation, Reading, Value
 from etcdscope.model.signal import (
     DB_BYTES,
     LEADER,
+    PROC_STATE,
     STATUS_ERRORS,
     Signal,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.activity import TRIGGER_LIFETIME_SECONDS
 from etcdscope.scheduling.profile import CHECK, SINGLE
+from etcdscope.scheduling.readings import state_changed
 
 
 def counted(
@@ -173,3 +176,19 @@ def test_fast_polling_ends_for_a_member_that_stays_down_and_restarts_at_the_next
         *range(0, round(TRIGGER_LIFETIME_SECONDS), 10),
         *range(2000, 2000 + round(TRIGGER_LIFETIME_SECONDS), 10),
     ]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "changed"),
+    [("S", "R", False), ("R", "S", False), ("S", "T", True), ("T", "R", True), ("R", "gone", True)],
+)
+def test_a_process_that_runs_and_sleeps_in_turn_is_in_one_state(
+    before: str, after: str, *, changed: bool
+) -> None:
+    def of_host(at: float, state: str) -> list[Reading]:
+        seen = (Observation(PROC_STATE, state),)
+        return [Reading(SourceName.HOST, "http://m1", at, member="a1", observations=seen)]
+
+    window = slide(Window(), of_host(T0, before), T0)
+
+    assert state_changed(window, of_host(T0 + 5, after)) is changed

@@ -12,13 +12,14 @@ from etcdscope.detect.facts.liveness import (
 from etcdscope.diagnose.anomalies import NON_TRIGGERING_FAILURES, is_slow, was_recently_slow
 from etcdscope.model.cluster import Hashed
 from etcdscope.model.knowledge.thresholds import MAX_UNAPPLIED_ENTRIES
-from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.reading import Observation, Reading, Value
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
+    PROC_STATE,
     PROGRESS_MATCH,
     RAFT_APPLIED,
     RAFT_COMMIT,
@@ -38,6 +39,8 @@ SCRAPE_SOURCES = frozenset({SourceName.METRICS, SourceName.APISERVER, SourceName
 # This long after a scrape, an older scrape drops out of the detectors' time ranges, which can
 # change their results.
 AFTER_SCRAPE_SECONDS = 1.0
+# A working process changes between these states of /proc all the time.
+_RUNS_OR_SLEEPS = ("R", "S")
 INDEXES = ((RAFT_COMMIT, RAFT_APPLIED), (COMMITTED_INDEX, APPLIED_INDEX))
 
 
@@ -153,6 +156,12 @@ def _state_value_changed(before: Window, reading: Reading) -> bool:
         # The record of a scarce resource holds measurements, and so differs at every poll.
         if observation.signal.kind in STATE_KINDS and observation.signal is not RESOURCE_USE:
             history = before.columns(subject, observation.signal, observation.key)
-            if not history.times or history.newest.value != observation.value:
+            if not history.times or _differs(history.newest.value, observation):
                 return True
     return False
+
+
+def _differs(before: Value, observation: Observation) -> bool:
+    if observation.signal is PROC_STATE and observation.value in _RUNS_OR_SLEEPS:
+        return before not in _RUNS_OR_SLEEPS
+    return before != observation.value
