@@ -82,7 +82,8 @@ def of_outage(window: Window, incidents: Sequence[Incident]) -> str:
     # An earlier deletion or restore must not read as the cause of the outage.
     present = [one for one in incidents if urgency(one) is not UrgencyRank.PAST_EVENT]
     serious = needing_attention(_as_of_now(window, present))
-    cause, others = most_serious(serious) or next(planned, ""), _others_failing(window, incidents)
+    cause = most_serious(serious) or next(planned, "")
+    others = _others_failing(window, incidents, says_outage=True)
     clients_get = headline_incident(serious).clients_get if serious else ""
     if clients_get == NO_MEMBER_SERVES:
         return f"{cause}.{others}"
@@ -113,8 +114,13 @@ def _reworded(window: Window, incident: Incident) -> Incident:
     return replace(incident, summary=summary, clients_get=clients_get)
 
 
-def _others_failing(window: Window, incidents: Sequence[Incident]) -> str:
-    """Name the members that fail their clients, unless the headline has named them."""
+def _others_failing(
+    window: Window, incidents: Sequence[Incident], *, says_outage: bool = False
+) -> str:
+    """Name the members that fail their clients, unless the headline has named them.
+
+    ``says_outage``: the sentence has already said that no member completes requests.
+    """
     serious = needing_attention(_as_of_now(window, incidents))
     headline = headline_incident(serious) if serious else None
     unnamed = [m for m in failing_voters(window) if not _names(window, headline, m)]
@@ -122,7 +128,7 @@ def _others_failing(window: Window, incidents: Sequence[Incident]) -> str:
     if not no_member_serves_well(window):
         return _sentences(window, unnamed) + silent
     own = (m for m in unnamed if status(window, m).condition not in FOLLOWING)
-    is_said = outage_since(window) < inf or (headline and headline.clients_get in OF_ALL_CLIENTS)
+    is_said = says_outage or (headline and headline.clients_get in OF_ALL_CLIENTS)
     return _sentences(window, own) + silent + ("" if is_said else f" {NO_MEMBER_SERVES_WELL}.")
 
 
