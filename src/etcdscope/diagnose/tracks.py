@@ -41,6 +41,8 @@ PAUSE_SECONDS = 1.25
 STOP_HANDOVER_SECONDS = 15.0
 # An agent that lacks CPU scrapes rarely, and may find a cause this much later than its symptom.
 LATE_SCRAPES_SECONDS = 30.0
+# Once the quorum is back, all members have a leader and have emptied their queues in this time.
+OUTAGE_ECHO_SECONDS = 3.0
 # A placeholder for findings that have no catalog entry, such as the report of a crashed detector.
 NO_DETECTOR = Detector("", lambda _, __: iter(()), "")
 
@@ -279,7 +281,7 @@ def _root(
         track = max(
             causes,
             key=lambda c: (
-                _is_outage_behind(c, effect, now),
+                _is_outage_behind(c, track, now),
                 _evidence_names_cause(c.finding, effect),
                 c.last,
                 c.finding.severity,
@@ -311,10 +313,11 @@ def _is_unconfirmed_alternative(
     return are_competing_diagnoses and not is_due(cause, catalog)
 
 
-def _is_outage_behind(cause: Track, effect: Finding, now: float) -> bool:
-    """While the quorum is lost, a critical symptom must not make another fault critical too."""
-    is_outage = cause.finding.detector == quorum_lost.id and cause.last == now
-    return is_outage and effect.severity is Severity.CRITICAL
+def _is_outage_behind(cause: Track, effect: Track, now: float) -> bool:
+    """The critical symptom of a lost quorum must not make another fault critical too."""
+    has_outlasted = now - cause.last > OUTAGE_ECHO_SECONDS or effect.since > cause.last
+    is_outage = cause.finding.detector == quorum_lost.id and not has_outlasted
+    return is_outage and effect.finding.severity is Severity.CRITICAL
 
 
 def _evidence_names_cause(cause: Finding, effect: Finding) -> bool:

@@ -51,8 +51,8 @@ def members_fail_together(case: Case) -> Decision | None:
     if not _same_detector(case) or case.finding.subject.name not in case.incident.failed_together:
         return None
     if seconds_since_cause(case) > case.group.root.hold_seconds:
-        return Decision(Action.CHANGE, "both went down at the same moment, and this one still is")
-    return Decision(Action.JOIN, "both went down at the same moment")
+        return Decision(Action.CHANGE, "both have failed together, and this one is still missing")
+    return Decision(Action.JOIN, "both went down at the same moment, or were missing in one outage")
 
 
 def restored_fault_goes_on(case: Case) -> Decision | None:

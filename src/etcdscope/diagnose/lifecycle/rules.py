@@ -1,12 +1,13 @@
 """The inputs that all rules share, and how a list of rules is applied."""
 
 from collections.abc import Callable, Iterable, Mapping
+from math import inf
 from typing import Final, TypeVar
 
 from msgspec import Struct, field
 
 from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.causes import CRASHED
+from etcdscope.diagnose.causes import ABSENT, CRASHED
 from etcdscope.diagnose.description import Context
 from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.diagnose.tracks import NO_DETECTOR, Group, Key, Track
@@ -48,8 +49,11 @@ class RuleInputs(Struct, frozen=True):
         return [self.tracks[key] for key in keys if key in self.tracks]
 
     def failed_with(self, cause: Track) -> tuple[str, ...]:
-        """Return the other members that went down at the same moment and are still down."""
-        if cause.finding.detector not in CRASHED:
+        """Return the other members that are still missing, and have failed together with it.
+
+        They went down at the same moment, or were reported together when the quorum was lost.
+        """
+        if cause.finding.detector not in ABSENT:
             return ()
         return tuple(
             subject.name
@@ -57,8 +61,17 @@ class RuleInputs(Struct, frozen=True):
             if detector == cause.finding.detector
             and subject != cause.finding.subject
             and other.present(self.now)
-            and abs(other.since - cause.since) <= SIMULTANEOUS_FAILURE_SECONDS + cause.interval
+            and (_crashed_together(cause, other) or _share_an_outage(cause, other))
         )
+
+
+def _crashed_together(first: Track, second: Track) -> bool:
+    is_near = abs(first.since - second.since) <= SIMULTANEOUS_FAILURE_SECONDS + first.interval
+    return is_near and first.finding.detector in CRASHED
+
+
+def _share_an_outage(first: Track, second: Track) -> bool:
+    return max(first.first_outage_at, second.first_outage_at) < inf and first.last == second.last
 
 
 class Case(Struct, frozen=True):
