@@ -72,7 +72,11 @@ def test_of_joined_records_only_the_newest_knows_what_goes_on():
                 " etcdscope did not observe the cluster for 40 s."
             ),
         ),
-        ([stop(0, 20, M1), stop(1, 20, M2)], "m1 and m2 served no request for 20 s."),
+        ([stop(0, 20, M1), stop(1, 20, M2)], "m1 and m2 served no request for 19 s."),
+        (
+            [stop(4, 20), stop(0, 20, M1), stop(2, 20, M2)],
+            "etcd could not save changes for 16 s. m1 served no request for 20 s.",
+        ),
         ([stop(0, 20), stop(0, 21, M1)], "etcd could not save changes for 20 s."),
         (
             [stop(0, 20, CP1, ongoing=True)],

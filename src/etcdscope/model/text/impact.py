@@ -147,13 +147,19 @@ def _names(parts: Iterable[Disruption]) -> tuple[str, bool]:
     return kind + join_with_and(sorted(found)), len(found) > 1
 
 
-def _by_part(disruptions: Iterable[Disruption], kind: str) -> Iterator[Total]:
-    """Yield a total for each group of members or API servers that suffered for equally long."""
+def _by_part(
+    disruptions: Iterable[Disruption], kind: str, at_least: float = 0.0
+) -> Iterator[Total]:
+    """Yield a total for each group of members or API servers that suffered for about as long.
+
+    It has the shortest of their times, which is true of each.
+    """
     parts = defaultdict[str, list[Disruption]](list)
     for one in disruptions:
         if one.affected.kind == kind:
             parts[one.affected.name].append(one)
-    totals = sorted(map(Total.of, parts.values()), key=lambda t: (not t.ongoing, -t.seconds))
+    long_enough = (total for total in map(Total.of, parts.values()) if total.seconds >= at_least)
+    totals = sorted(long_enough, key=lambda t: (not t.ongoing, -t.seconds))
     while totals:
         first = totals[0]
         alike = [
@@ -162,7 +168,7 @@ def _by_part(disruptions: Iterable[Disruption], kind: str) -> Iterator[Total]:
             if total.ongoing == first.ongoing and first.seconds - total.seconds < ALIKE_SECONDS
         ]
         totals = [total for total in totals if total not in alike]
-        yield Total(tuple(one for total in alike for one in total.parts), first.periods)
+        yield Total(tuple(one for total in alike for one in total.parts), alike[-1].periods)
 
 
 class _Speaker:
@@ -214,9 +220,7 @@ class _Speaker:
         whole = outages(disruptions).seconds
         stops = [one for one in disruptions if one.stops_writes and not one.share]
         for kind in _PART_KINDS:
-            for total in _by_part(stops, kind):
-                if whole and total.seconds - whole < ALIKE_SECONDS:
-                    continue
+            for total in _by_part(stops, kind, whole + ALIKE_SECONDS if whole else 0.0):
                 who, several = _names(total.parts)
                 tense = (" have" if several else " has") * self._goes_on(total)
                 of_all = all(one.requests is Requests.ALL for one in total.parts)
