@@ -222,7 +222,9 @@ def test_different_cluster_gets_a_new_persisted_state() -> None:
     seen.see(all_at(500))
     seen.now += 20
 
-    assert seen.see(all_at(3, "xyz"), cluster="c9") == ()
+    (change,) = seen.see(all_at(3, "xyz"), cluster="c9")
+
+    assert (change.what, change.after) == ("replaced", "c9")
     assert (seen.persisted.home, seen.persisted.revision.value) == ("c9", 3)
 
 

@@ -21,6 +21,7 @@ from etcdscope.model.values.deletion import KeyDeletion
 from etcdscope.model.values.keyspace import CountHistory
 from etcdscope.model.values.logs import LogEvent
 
+CLUSTER_ID = "c1a5c1a5"
 BOUNDS = (*(0.001 * 2**i for i in range(14)), float("inf"))
 MIB = 2.0**20
 DEFAULT_QUOTA_BYTES = 2048 * MIB
@@ -164,6 +165,7 @@ class SimMember:
     index: int
     listed: bool = True  # after a change of this or the next, call ``SimCluster.relist``
     learner: bool = False
+    cluster_id: str = CLUSTER_ID
     ever_started: bool = True
     is_founding: bool = False  # it is listed under its name before it has started
     queue_is_full: bool = False
@@ -205,6 +207,7 @@ class SimMember:
     lists: tuple[str, ...] = ()  # its member list, if that differs from the real one
     advertised: str = ""
     host: str = ""  # its host's address, if that differs from its name
+    peer_host: str = ""  # if that differs from its host
     ended: tuple[float, int] | None = None  # when its last run ended, and its exit code
     runs: tuple[Run, ...] = ()  # the finished ones
     active: dict[str, bool] = field(default_factory=dict)
@@ -236,7 +239,7 @@ class SimMember:
 
     @property
     def peer_url(self) -> str:
-        return f"http://{self.host or self.name}:2380"
+        return f"http://{self.peer_host or self.host or self.name}:2380"
 
     def port_state(self, port: str = "client") -> str:
         """Return what a connection attempt of the agent finds: open, refused or silent."""

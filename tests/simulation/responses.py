@@ -13,7 +13,6 @@ from etcdscope.model.reading import Observation
 from etcdscope.model.source import SourceName
 from etcdscope.model.usage import CPU, UNIT, Consumer, ResourceUse, UsageOwner
 
-CLUSTER_ID = "c1a5c1a5"
 # Elections and membership changes add log entries, but no revisions.
 ENTRIES_WITHOUT_REVISION = 10
 # On a crowded machine, 1.2 of a member's threads were waiting, and its responses took 20 ms.
@@ -31,7 +30,7 @@ DEFAULTS = {
 
 def header(m: SimMember) -> ResponseHeader:
     revision = int(m.index_committed + m.revision_bump) - ENTRIES_WITHOUT_REVISION
-    return ResponseHeader(CLUSTER_ID, m.id, revision, m.term)
+    return ResponseHeader(m.cluster_id, m.id, revision, m.term)
 
 
 def rpc_fields(cluster: SimCluster, m: SimMember, method: str) -> dict[str, object]:
@@ -47,7 +46,7 @@ def rpc_fields(cluster: SimCluster, m: SimMember, method: str) -> dict[str, obje
         case "Alarm":
             alarms = [{"memberID": int(who, 16), "alarm": kind} for kind, who in m.alarms]
             fields = {"alarms": alarms}
-    ids = {"cluster_id": int(CLUSTER_ID, 16), "member_id": int(m.id, 16)}
+    ids = {"cluster_id": int(m.cluster_id, 16), "member_id": int(m.id, 16)}
     return {"header": {**ids, "revision": header(m).revision, "raft_term": m.term}, **fields}
 
 

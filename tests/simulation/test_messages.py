@@ -1,5 +1,7 @@
 """What a chat gets from the whole agent, and that the rules about it notice each mistake."""
 
+import re
+
 import pytest
 from tests.simulation.rules import violations
 from tests.simulation.run import run_scenario
@@ -7,6 +9,7 @@ from tests.simulation.scenario import parse
 
 from etcdscope.model.incident import EventKind
 from etcdscope.model.records import replace
+from etcdscope.sinks import wording
 
 pytestmark = pytest.mark.replay
 THREE = "cluster m1 m2 m3 leader=m1"
@@ -98,3 +101,30 @@ def test_a_rebuild_after_a_lost_quorum_sends_only_its_end(loses_writes):
     assert ended_at >= 106
     assert "forced down" in end.about.note
     assert ("writes were lost" in end.about.note) == loses_writes
+
+
+FAULTS = ("3s m3 killed  m1 alarm NOSPACE", "5s m1,m2 killed")
+
+
+def ends_of(run):
+    messages = (message for _, message in (*run.chat, *run.notifications))
+    return [one for one in messages if one.kind is EventKind.CLOSED]
+
+
+def test_another_cluster_at_the_same_endpoints_resolves_nothing():
+    run = simulated(THREE, *FAULTS, "20s all rebuilt unrelated", "40s end")
+
+    assert {one.about.cause for one in ends_of(run)} == {"quota-exhausted", "quorum-lost"}
+    for end in ends_of(run):
+        assert end.about.note.startswith("Another cluster now responds at these endpoints.")
+        assert not re.search("Resolved|healthy", wording.title(end))
+    assert [one.split("/")[0] for one in run.shown[-1].incidents] == ["identity-changed"]
+
+
+def test_a_cluster_that_was_bootstrapped_again_is_neither_healthy_nor_lacks_a_member():
+    run = simulated(THREE, *FAULTS, "20s all rebuilt", "40s end")
+
+    assert "data-dir-empty" in {message.about.cause for _, message in run.chat}
+    assert "quota-exhausted" in {one.about.cause for one in ends_of(run)}
+    for end in ends_of(run):
+        assert not re.search("healthy|removed|replaced", f"{wording.title(end)} {end.about.note}")

@@ -311,6 +311,20 @@ def _disarmed(cluster: SimCluster, event: ScenarioEvent) -> None:
         m.alarms = ()
 
 
+def _rebuilt(cluster: SimCluster, event: ScenarioEvent) -> None:
+    """Bootstrap another cluster at the same client URLs."""
+    for number, old in enumerate(cluster.listed, 1):
+        old.listed, old.process = False, Process.DEAD
+        new = cluster.join(f"n{number}")
+        new.cluster_id, new.host, new.term, new.index_committed = "beefbeef", old.name, 2, 20.0
+        new.started_at = new.ready_at = event.at
+        if "unrelated" in event.words:
+            new.peer_host = new.name
+        else:
+            new.name = old.name
+    cluster.follow(cluster.members["n1"])
+
+
 def _link(cut: bool) -> Callable[[SimCluster, ScenarioEvent], None]:
     def cut_or_repair(cluster: SimCluster, event: ScenarioEvent) -> None:
         one, other = event.who.split("-")
@@ -376,6 +390,7 @@ _CLUSTER: Mapping[str, Callable[[SimCluster, ScenarioEvent], None]] = {
     "compared": _compared,
     "counted": _counted,
     "disarmed": _disarmed,
+    "rebuilt": _rebuilt,
     "cut": _link(cut=True),
     "repaired": _link(cut=False),
 }

@@ -5,13 +5,14 @@ from typing import Final
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.deletions import last_deletion
-from etcdscope.detect.facts.restores import restore_loss
+from etcdscope.detect.facts.restores import recent_change, restore_loss
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.persist import SAME_RESTART_SECONDS
 from etcdscope.diagnose.runner import run_detectors
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.finding import CLUSTER, Limits, Severity
-from etcdscope.model.incident import Ending, Event, Incident
+from etcdscope.model.incident import OTHER_CLUSTER, Ending, Event, Incident
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 
@@ -87,7 +88,7 @@ def _ending(
     limits: Mapping[str, Limits],
 ) -> tuple[Ending, str]:
     cause = tracked.incident.cause
-    if note := _removal(tracked.incident, window):
+    if note := _other_cluster(tracked, window) or _removal(tracked.incident, window):
         return "removal", note
     if cause in catalog and (note := _changed_threshold(tracked, window, catalog[cause], limits)):
         return "threshold", note
@@ -108,18 +109,39 @@ def _unrepaired_loss(incident: Incident, window: Window) -> str:
     return "" if is_restored else _LOSS_NOTES.get(cause, "")
 
 
+def _other_cluster(tracked: OpenIncident, window: Window) -> str:
+    """Return a note if the fault was last seen in a cluster that has left the endpoints."""
+    change = recent_change(window, "replaced")
+    if change is None or tracked.incident.since >= change.at:
+        return ""
+    if tracked.cause_seen_at > change.at + SAME_RESTART_SECONDS:
+        return ""  # the new cluster has had the same fault
+    return f"{OTHER_CLUSTER} Nothing more is known of the former one."
+
+
 def _removal(incident: Incident, window: Window) -> str:
     subject = incident.subject
     if not window.voters or incident.cause == "member-removed-running":
         return ""
     members = (subject.name, subject.to) if subject.kind in ("member", "link") else ()
-    removed = [incident.names[m] for m in members if m in incident.names and not window.member(m)]
+    gone = (m for m in members if m in incident.names and not window.member(m))
+    removed = [incident.names[m] for m in gone if not _was_renumbered(window, m)]
     if not removed:
         return ""
     voters = len(window.voters)
     failures = plural(tolerance(voters), "failure") if tolerance(voters) else "no failure"
     left = plural(voters, "voting member")
     return f"{removed[0]} was removed. That left {left}, with which etcd tolerates {failures}."
+
+
+def _was_renumbered(window: Window, member: str) -> bool:
+    """Return whether the member got a new id together with its cluster, as in a restore."""
+    changes = window.persisted.changes
+    new_cluster_at = {one.at for one in changes if one.what == "cluster"}
+    return any(
+        one.what == "member" and one.before == member and one.at in new_cluster_at
+        for one in changes
+    )
 
 
 def _changed_threshold(

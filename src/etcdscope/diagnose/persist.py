@@ -50,7 +50,8 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
     if not cluster:
         return persisted
     if persisted.members and not _may_be_same_cluster(persisted.members, window.members):
-        persisted = PersistedState()  # a different cluster
+        replaced = IdentityChange("replaced", window.now, "", persisted.cluster, cluster)
+        persisted = PersistedState(changes=(replaced,))
     if _awaits_start_time(persisted, window):
         return persisted
     changes = [*_identity_changes(persisted, window, cluster), *_rewinds(persisted, window)]

@@ -105,7 +105,7 @@ _HOSTS: Final = """
 _ETCDSCOPE: Final = """
     client peer ours open silent resolved unresolved present dropped gone newer same
     cluster member link endpoint node apiserver namespace resource etcdscope kubernetes controller
-    voters added removed index recovery removal threshold
+    voters added removed replaced jump split unseen index recovery removal threshold
 """
 
 

@@ -26,6 +26,8 @@ from etcdscope.model.title import Title
 from etcdscope.model.vitals import ALARM_RAISED, VitalSign
 
 Ending = Literal["", "recovery", "removal", "threshold", "timeout", "closure"]
+# It begins the note of an incident whose cluster has left, and has not recovered.
+OTHER_CLUSTER = "Another cluster now responds at these endpoints."
 
 
 class StepRemark(Struct, frozen=True):

@@ -45,8 +45,9 @@ class IdentityChange(Struct, frozen=True):
     """An identity that changed, or a counter that went back or jumped.
 
     ``what``: cluster, member, certificate, version, voters, added, removed, revision or index;
-    jump, for a revision that rose by more than writes can raise it; or split, for a member that
-    leads a cluster of its own beside the original one.
+    jump, for a revision that rose by more than writes can raise it; split, for a member that
+    leads a cluster of its own beside the original one; or replaced, for an unrelated cluster at the
+    same endpoints.
     ``member``: hex id, empty for the cluster. ``key``: the port of a certificate, or ``UNSEEN``.
     """
 

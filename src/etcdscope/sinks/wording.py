@@ -5,7 +5,7 @@ from datetime import UTC
 from typing import Final
 
 from etcdscope.diagnose.lifecycle.wording import RECOVERING
-from etcdscope.model.incident import EventKind, Incident, Step
+from etcdscope.model.incident import OTHER_CLUSTER, EventKind, Incident, Step
 from etcdscope.model.public.retrospect import began_at, over_at
 from etcdscope.model.runbook import outline
 from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
@@ -46,6 +46,8 @@ def headline(message: Notification) -> str:
         sentence = parts.present
     elif incident.title_parts is None or incident.ended_by not in ("recovery", "removal"):
         sentence = parts.past
+    elif incident.note.startswith(OTHER_CLUSTER):
+        sentence = parts.past  # that another cluster is healthy is no recovery
     elif present.healthy:
         sentence = f"etcd is healthy again; {parts.cause.past}"
     elif present.still_open:

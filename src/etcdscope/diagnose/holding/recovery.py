@@ -11,7 +11,7 @@ from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS
 from etcdscope.diagnose.holding.case import Recovering, Undetected
 from etcdscope.diagnose.impact import awaited_controllers
 from etcdscope.model.cluster import MemberList
-from etcdscope.model.finding import CLUSTER
+from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.signal import (
     MEMBER_LIST,
     PROGRESS_STATE,
@@ -22,12 +22,24 @@ from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Failing writes show up in the polls within this time.
 FAILED_WRITES_LOOKBACK_SECONDS = 3.0
+# A read confirms a lower revision, and its incident opens, within this time.
+DATA_JUDGED_SECONDS = 3.0
 
 
 def controllers_not_back(case: Undetected) -> Recovering | None:
     """It is not known yet what the fault did to the controllers of Kubernetes."""
     awaited = awaited_controllers(case.incident)
     return Recovering(awaited) if awaited else None
+
+
+def data_not_judged(case: Undetected) -> Recovering | None:
+    """etcd has just returned with another id or a lower revision, and may have lost its data."""
+    window = case.window
+    changes = (one for one in window.persisted.changes if one.what in ("cluster", "revision"))
+    is_new = any(0 <= window.now - one.at < DATA_JUDGED_SECONDS for one in changes)
+    if is_new and case.incident.severity > Severity.INFO:
+        return Recovering("it is not known yet whether etcd has kept its data")
+    return None
 
 
 def member_not_recovered(case: Undetected) -> Recovering | None:

@@ -32,6 +32,7 @@ RULES: Final[Sequence[Callable[[Undetected], Held | Recovering | None]]] = (
     vitals.vital_sign_still_unknown,
     recovery.controllers_not_back,
     recovery.member_not_recovered,
+    recovery.data_not_judged,
 )
 
 

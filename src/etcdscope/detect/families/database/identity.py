@@ -311,6 +311,7 @@ def _others_kept_running(window: Window, old_id: str, new_id: str) -> bool:
 
 _CHANGE_SUMMARIES = {
     "cluster": "Cluster id changed from {before} to {after}",
+    "replaced": "Another cluster responds at these endpoints: its id is {after}, and not {before}",
     "member": "Member id of {member} changed from {before} to {after}",
     "certificate": "{member} has a new certificate on its {port} port ({after}, was {before})",
 }
