@@ -39,6 +39,8 @@ def next_absence(
         away = TimeAway(away.since, now)
     elif not responds and seen is not Indication.NOT_ASKED:
         away = TimeAway(silent_since(window, member), now)
+    if before.condition is Condition.ISOLATED and leaderless_since < inf:
+        leaderless_at = before.at  # that was no election, even if the agent saw only a moment of it
     if responds and leader_reported_by(window, member) == "":
         leaderless_since = min(leaderless_since, now)
         if now - leaderless_since >= MIN_LEADERLESS_SECONDS + longest_lag(window):

@@ -63,7 +63,11 @@ def _slow_reads(window: Window, member: str, one: MemberStatus) -> Slowness | No
     if not slow or not (is_badly or sum(latest) == SLOW_READS_IN_A_ROW):
         return None
     # The reads that failed during an absence do not time those after it.
-    slow = [read for read in slow if read.at > one.absent_until] or slow
+    later = [read for read in slow if read.at > one.absent_until]
+    was_cut_off = slow[0].at <= one.absence.leaderless_at
+    if was_cut_off and len(later) < SLOW_READS_IN_A_ROW:
+        return None
+    slow = later or slow
     seconds = median(read.seconds for read in slow)
     return Slowness(slow[0].at - slow[0].seconds, slow[-1].at, seconds)
 
