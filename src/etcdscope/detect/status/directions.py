@@ -108,7 +108,8 @@ def _recent_seconds(one: Flow) -> float:
 class Circumstances(Struct, frozen=True, kw_only=True):
     """What is known beside the counters.
 
-    ``changed_at``: when a member last went or returned. Earlier keepalives prove nothing now.
+    ``changed_at``: when a member last went or returned, or a cut was repaired. Earlier keepalives
+    prove nothing now.
     ``overdue``: the directions that Raft shows to be silent, and since when.
     ``was_silent``: those that were silent before. Only a Raft message ends that, if one is due.
     ``was_cut``: those that are blamed, or whose streams may reconnect one by one after a fault.

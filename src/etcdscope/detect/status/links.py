@@ -100,8 +100,9 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
     period = USUAL_PERIOD if before.has_usual_period else keepalive_period(scrapes)
     messages, changed_at = flows(scrapes), _changed_at(window)
     late = delays(window, scrapes, messages, period, changed_at)
+    repairs = (at for one in before.directions.values() for at in one.repairs)
     known = Circumstances(
-        changed_at=changed_at,
+        changed_at=max([changed_at, *repairs]),
         overdue=dict(_overdue(window, messages)),
         was_silent=frozenset(d for d, one in before.directions.items() if one.is_silent),
         was_cut=frozenset(_cut_or_reconnecting(before)),
