@@ -9,7 +9,12 @@ from operator import countOf
 from statistics import fmean, median_high, median_low
 from typing import Final, NamedTuple
 
-from etcdscope.detect.facts.agent_lag import range_widths, timing_error, upper_ends
+from etcdscope.detect.facts.agent_lag import (
+    OVERLOADED_MAX_AGE_SECONDS,
+    range_widths,
+    timing_error,
+    upper_ends,
+)
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.liveness import silence_duration
 from etcdscope.model.knowledge.thresholds import SLOW_STEP_SECONDS
@@ -18,11 +23,13 @@ from etcdscope.model.signal import (
     CONNECT_SECONDS,
     METRICS_SECONDS,
     RAFT_STATUS_SECONDS,
+    RESOURCE_USE,
     STATUS_SECONDS,
     Signal,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Sample, Window, cached_per_window
+from etcdscope.model.usage import CPU
 
 # etcd responds from memory in 1 to 3 ms. A slow disk, or a storm of lists, adds up to 34 ms.
 LATE_RESPONSE_SECONDS, VERY_LATE_RESPONSE_SECONDS = 0.015, 0.04
@@ -78,9 +85,15 @@ def delay_beyond_others(window: Window, member: str) -> float:
 
 
 def earlier_delay(window: Window, member: str, over: float) -> float:
-    """Return what several responses in this time took at least, if that is slow, and else 0."""
+    """Return what several responses in this time took at least, if that is slow, and else 0.
+
+    Unnoticed lag of the agent excuses none of it if the member's host was last seen short of CPU.
+    """
     slowest = sorted(window.numbers(member, RAFT_STATUS_SECONDS, over=over))[-MIN_RESPONSES:]
-    excused = _way_of_a_page(window, member) + timing_error(window, member)
+    was_short = bool(
+        window.points(member, RESOURCE_USE, CPU, over=over + OVERLOADED_MAX_AGE_SECONDS)
+    )
+    excused = _way_of_a_page(window, member) + (0.0 if was_short else timing_error(window, member))
     seconds = slowest[0] - excused if len(slowest) == MIN_RESPONSES else 0.0
     return seconds if seconds >= SLOW_STEP_SECONDS else 0.0
 
