@@ -10,6 +10,7 @@ from tests.simulation.client import SimHeartbeat
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
+from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.monitoring import engine
@@ -92,6 +93,13 @@ def test_a_healthy_cluster_that_waits_for_its_turns_has_no_fault_and_says_that_t
         "ok",
         "unknown",
     }
+
+
+def test_a_symptom_waits_for_its_cause_also_in_the_clusters_that_do_not_report_the_lag():
+    with patch.object(WatcherFactory, "_is_first", return_value=False), waiting_for_each_turn(8.0):
+        result = rationed("8s lag=800ms", "21.3s m2,m3 frozen", "40s end")
+
+    assert [page[:2] for page in pages(result)] == [("opened", "quorum-lost")]
 
 
 def test_a_starved_agent_of_a_fleet_names_both_members_of_a_lost_quorum():

@@ -55,6 +55,7 @@ class Context:
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
     record: ServiceRecord = field(default_factory=ServiceRecord)
     has_critical: bool = False  # some incident was critical at the last evaluation
+    is_late: bool = False  # the agent lacks CPU, and polls this cluster less often
     # Returns what a cause can do now, given its finding and its effects.
     risks: Callable[[Detector, Finding, Sequence[str]], str] = field(
         default=lambda detector, *_: detector.impact, compare=False

@@ -9,7 +9,7 @@ from msgspec import Struct, field
 
 from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
-from etcdscope.detect.facts.agent_lag import may_poll_less, punctual_seconds
+from etcdscope.detect.facts.agent_lag import lacks_cpu, may_poll_less, punctual_seconds
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.scrapes import unscraped_members
@@ -430,6 +430,7 @@ def _context(window: Window, state: State, render: RunbookRenderer) -> Context:
         wrong_data=members_with_wrong_data(window, state.tracking),
         record=window.persisted.record,
         has_critical=any(o.incident.severity is Severity.CRITICAL for o in state.tracking.open),
+        is_late=lacks_cpu(window),
         risks=partial(risks, window),
         redundancy=partial(redundancy, window),
         render=render,

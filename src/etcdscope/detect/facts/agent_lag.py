@@ -95,6 +95,15 @@ def may_poll_less(window: Window) -> bool:
     return total_lag(window, window.now - SLOWED_LOOKBACK_SECONDS) > SLOWED_LAG_SECONDS
 
 
+def lacks_cpu(window: Window) -> bool:
+    """Return whether the agent is starved for this cluster. One cluster of a fleet reports that."""
+    return (
+        total_lag(window, window.now - LAG_WINDOW_SECONDS) > STARVED_SHARE * LAG_WINDOW_SECONDS
+        or total_lag(window, window.now - SLOWED_LOOKBACK_SECONDS)
+        > STARVED_SHARE / 2 * SLOWED_LOOKBACK_SECONDS
+    )
+
+
 def max_read_age(window: Window) -> float:
     """Return for how long a linearizable read is the latest at the agent's present pace."""
     if may_poll_less(window):

@@ -9,7 +9,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.detect.families.agent.monitor import monitor_starved
 from etcdscope.diagnose.causes import SYMPTOMS
 from etcdscope.diagnose.description import describe_incident
 from etcdscope.diagnose.lifecycle.flapping import initial_hold_seconds, wait_seconds
@@ -81,14 +80,10 @@ def already_reported(candidate: Candidate) -> Decision | None:
 def agent_is_late(candidate: Candidate) -> Decision | None:
     """An agent that lacks CPU polls less often, and needs longer to see why a member fails."""
     inputs = candidate.inputs
-    if not _is_new_symptom(candidate):
+    if not (inputs.context.is_late and _is_new_symptom(candidate)):
         return None
-    is_late = any(
-        key[0] == monitor_starved.id and track.present(inputs.now)
-        for key, track in inputs.tracks.items()
-    )
     of_members = (one for one in inputs.context.record.ongoing if one.affected.kind == "member")
-    if is_late and any(one.blocks_writes or one.harm is Harm.UNOBSERVED for one in of_members):
+    if any(one.blocks_writes or one.harm is Harm.UNOBSERVED for one in of_members):
         return Decision(Action.WAIT, "it is a symptom, and a late agent may yet find its cause")
     return None
 
