@@ -11,7 +11,6 @@ from msgspec import Struct
 
 from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
-from etcdscope.detect.families.agent.monitor import monitor_starved
 from etcdscope.detect.families.consensus.quorum import quorum_lost
 from etcdscope.detect.families.kubernetes.kubelets import node_leases_stale
 from etcdscope.detect.families.members.planned import member_stopped
@@ -142,6 +141,8 @@ def update_tracks(
     unobserved: Sequence[Finding],
     interval: float,
     previous: float,
+    *,
+    is_late: bool,
 ) -> Mapping[Key, Track]:
     """Return the tracks at ``now``. ``previous`` is the time of the previous detector run."""
     updated = {
@@ -154,7 +155,6 @@ def update_tracks(
         }
     updated = _rekey_tracks(updated, [*findings, *unobserved], now, catalog)
     outage_at = now if any(finding.detector == quorum_lost.id for finding in findings) else inf
-    is_starved = any(finding.detector == monitor_starved.id for finding in findings)
     for finding in (*findings, *unobserved):
         before = updated.get(finding.key) or Track(finding, now, now, 0.0)
         # The evaluations of a lagging agent may be further apart than a finding's hold time.
@@ -172,7 +172,7 @@ def update_tracks(
             last_milder_at=now if finding.severity < Severity.CRITICAL else before.last_milder_at,
             first_outage_at=min(before.first_outage_at if since < now else inf, outage_at),
             stopped_at=before.stopped_at if since < now else _stopped_at(finding, updated, now),
-            found_late=before.found_late if since < now else is_starved,
+            found_late=before.found_late if since < now else is_late,
         )
     for finding in unobserved:
         old = tracks.get(finding.key)

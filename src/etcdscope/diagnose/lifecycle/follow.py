@@ -46,7 +46,14 @@ def follow(
 ) -> tuple[Tracking, list[Event]]:
     """Advance all incidents to ``now``. The last two arguments come from ``holding/rules.py``."""
     tracks = update_tracks(
-        tracking.tracks, findings, now, catalog, unobserved, context.interval, tracking.at
+        tracking.tracks,
+        findings,
+        now,
+        catalog,
+        unobserved,
+        context.interval,
+        tracking.at,
+        is_late=context.is_late,
     )
     tracks = _with_start_before_restart(tracks, tracking, now)
     groups = group_by_root_cause(tracks, now, catalog, {tracked.cause for tracked in tracking.open})
