@@ -14,7 +14,7 @@ from statistics import fmean, median
 from msgspec import Struct
 
 from etcdscope.detect.facts.agent_lag import upper_ends
-from etcdscope.model.signal import CONNECT_SECONDS, RAFT_STATUS_SECONDS, STATUS_SECONDS
+from etcdscope.model.signal import CONNECT_SECONDS, PORT_STATE, RAFT_STATUS_SECONDS, STATUS_SECONDS
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # This is 20 s of probes. They remain in the window while the member is down.
@@ -73,7 +73,10 @@ def latency(window: Window, member: str) -> Latency:
         return Latency(tunnel_seconds, MAX_JITTER_FACTOR * tunnel_seconds)
     connects = sorted(connect_times(window, member))
     if not connects:
-        return Latency()
+        # If its only probes were lost, all of its fastest response may be the way there.
+        is_lost = window.columns(member, PORT_STATE, "client").newest.value == "silent"
+        at_most = (fastest_response(window, member) or 0.0) if is_lost else 0.0
+        return Latency(at_most, MAX_JITTER_FACTOR * at_most)
     best = connects[0]
     return Latency(
         best, min(connects[int(LATENCY_QUANTILE * len(connects))], MAX_JITTER_FACTOR * best)
