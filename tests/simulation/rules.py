@@ -131,6 +131,8 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
         kinds += [one.kind for one in reasons if one.start == fault.start]
     if fault.kind is Kind.CUT_LINK and any(_has_no_link(run, m, at) for m in fault.members):
         kinds.append(Kind.ISOLATED)
+    if fault.kind is Kind.ISOLATED and _has_one_peer(run, fault, at):  # it is cut off from that one
+        kinds.append(Kind.CUT_LINK)
     # A hidden member is a lacking source about its peers, until it has been scraped again.
     recently = at - _scrape_seconds(run), at
     hidden = any(one.overlaps(*recently) for one in run.truth.of(Kind.HIDDEN) if one != fault)
@@ -141,6 +143,11 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
     causes = {one for kind in kinds for one in right_causes(kind, **sources)}
     exits = [one for one in run.truth.of(*ABSENT) if fault.members <= one.members]
     return causes if len(exits) > 1 else causes - {"member-restarting", "liveness-kill-loop"}
+
+
+def _has_one_peer(run: Run, fault: Fault, at: float) -> bool:
+    absent = (one for one in run.truth.of(*ABSENT) if one.overlaps(at - _scrape_seconds(run), at))
+    return len(run.scenario.members) - len(fault.members.union(*(a.members for a in absent))) == 1
 
 
 def _has_no_link(run: Run, member: str, at: float) -> bool:

@@ -180,13 +180,14 @@ def _without_leader(window: Window, link: Link) -> str | None:
 
 
 def _reach_both(window: Window, link: Link) -> str | None:
-    """Return a clause about the members that have no silent direction to either end."""
+    """Return a clause about the members whose links to both ends are seen to work."""
     links = network(window)
+    working = links.links_in(LinkState.WORKING) | links.links_in(LinkState.LOSSY)
     others = [
         m.id
         for m in window.members
         if m.id not in link
-        and all((m.id, end) in links.directions for end in link)
+        and all(link_of(m.id, end) in working for end in link)
         and not any(_silent(window, link_of(m.id, end)) for end in link)
     ]
     if not others:
