@@ -18,6 +18,7 @@ from etcdscope.detect.facts.scrapes import (
 )
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import ACTIVE_PEERS, PEER_RECEIVED_BYTES, RAFT_LEAD
+from etcdscope.model.source import SourceName
 from etcdscope.model.status import Indication, Sighting
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -27,11 +28,15 @@ def sighting(window: Window, member: str) -> Sighting:
         return Sighting(_of_scraped(window, member))
     if seen := _from_peers(window, member):
         return seen
-    if failing_target(window, member) is None:
+    if (target := failing_target(window, member)) is None:
         return Sighting(Indication.NOT_ASKED)
     persistent = scrape_failure_seconds(window, member) >= RESTART_GRACE_SECONDS
-    # If no scrape works, the fault may be that of Prometheus, its network or its certificate.
-    others_work = bool(others_responding(window, member))
+    # If no scrape worked at that time, the fault may be that of Prometheus, its network or its
+    # certificate. After a repair, the members are scraped one by one.
+    scrapes = (
+        window.targets_of(m).get(SourceName.METRICS) for m in others_responding(window, member)
+    )
+    others_work = any(one and one.since <= target.at - target.took for one in scrapes)
     lost = persistent and others_work and not needs_leader_metrics(window, member)
     return Sighting(Indication.NO_RESPONSE, False if lost else None)
 
