@@ -496,6 +496,9 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     if margin == 0 and tolerance(total) == 0:
         return  # two voters never tolerate a failure: voters-even reports that
+    is_seen_to_work = len(voter_states.available + voter_states.lagging) >= window.quorum
+    if window.through_prometheus and not is_seen_to_work:
+        return  # the next scrapes may show that the quorum is lost
     missing = voter_states.unavailable + voter_states.lagging
     if missing and all(
         observed(window, m).status.condition is Condition.NEVER_STARTED for m in missing
