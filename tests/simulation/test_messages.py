@@ -47,6 +47,16 @@ def test_the_count_of_episodes_and_a_held_end_survive_restarts():
     assert ended_at >= 810
 
 
+def test_another_fault_during_a_recovery_is_no_return_of_the_cause():
+    run = simulated(
+        THREE,
+        *("6s m2 killed", "11s m2 started", "15.6s m1-m3 cut", "17.9s m1-m3 repaired"),
+        *("40s m2 killed", "45s m2 started", "48s end"),
+    )
+
+    assert not [one for _, one in run.chat if "seen 3 times" in one.about.summary]
+
+
 @pytest.mark.parametrize(
     "lines",
     [

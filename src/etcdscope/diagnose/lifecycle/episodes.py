@@ -86,12 +86,22 @@ def updated_episode(
     since = min(_began(track, track.last_info_at, inputs) for track in found)
     if before and (before.ongoing or _continues(before.span, since, tracked, inputs)):
         episode = replace(before, span=replace(before.span, seen_at=now), ongoing=True)
+    elif before and not _begins_an_episode(found, tracked, inputs):
+        return before
     else:
         short_before = before.short_before + before.short if before else 0
         episode = FaultEpisode(SeenSpan(since, now), short_before=short_before)
     if critical := [track for track in found if track.finding.severity is Severity.CRITICAL]:
         episode = replace(episode, critical=_critical_span(critical, tracked, inputs))
     return replace(episode, short=episode.short and episode.seconds_left(DEFAULT_WAITS) > 0)
+
+
+def _begins_an_episode(found: Sequence[Track], tracked: OpenIncident, inputs: RuleInputs) -> bool:
+    """During a recovery, a margin that is lost anew may be lost to any other fault."""
+    return inputs.now - tracked.cause_seen_at >= SURGE_SECONDS or any(
+        one.detector == tracked.incident.cause or one.severity is Severity.CRITICAL
+        for one in (track.finding for track in found)
+    )
 
 
 def _critical_span(tracks: Sequence[Track], tracked: OpenIncident, inputs: RuleInputs) -> SeenSpan:
