@@ -340,11 +340,17 @@ def incidents_outlast_their_fault(run: Run) -> Iterator[tuple[str, str]]:
 
 
 def incidents_close(run: Run) -> Iterator[tuple[str, str]]:
-    """The incident of a recurring fault may wait for twice its period."""
+    """The incident of a recurring fault may wait for twice its period, as the agent has seen it."""
+    pauses = run.truth.of(Kind.AGENT_PAUSED)
+
+    def is_seen(episode: Fault) -> bool:
+        return not any(one.start <= episode.start and episode.end <= one.end for one in pauses)
+
     periods = [
         after.start - before.start
         for problem in problems_of(run.truth)
-        for before, after in pairwise(problem.episodes)
+        for episodes in (problem.episodes, filter(is_seen, problem.episodes))
+        for before, after in pairwise(episodes)
     ]
     quiet_from = max((fault.end for fault in run.truth.faults), default=0.0)
     due = quiet_from + CLOSE_SECONDS + 3 * _scrape_seconds(run) + 2 * max(periods, default=0.0)
