@@ -49,7 +49,7 @@ _STEADY = ClusterSchedule(members={ENDPOINT: MemberPace.COVERED})
 _IN_TRIAGE = ClusterSchedule(lacks_slot=True).after_event(ENDPOINT, MemberEvent.TIMED_OUT, 0.0)
 SITUATIONS = {
     "steady": _STEADY,
-    "covered": replace(_STEADY, activity=Activity(has_warning=True)),
+    "covered": replace(_STEADY, activity=Activity(has_problem=True)),
     "routine": ClusterSchedule(),
     "fast": ClusterSchedule(suspects_fault=True),
     "rationed, in triage": _IN_TRIAGE,
@@ -69,6 +69,7 @@ The second figure is that of a fleet, which is a process with more than {few} cl
 A *covered* member also gets its canary read every second. In a fleet, the members of a cluster
 take turns, so that each gets it every {canary:g} s.
 A cluster is *steady* if all its members are covered, no fault is suspected, and no warning is open.
+A risk that harms no client, such as a certificate that expires, counts only for ten minutes.
 A member is *impaired* if it responds but fails its clients, and an incident says that it is
 isolated or has a slow disk. No other fault may harm clients, or need frequent polls.
 A rationed cluster with missing or impaired members is *settled* if an incident names each of them,

@@ -1,6 +1,7 @@
 """A fault that has its cause and goes on gets no more work than it needs."""
 
 from itertools import pairwise
+from unittest.mock import patch
 
 import pytest
 from tests.diagnose.test_step import swept
@@ -11,7 +12,8 @@ from tests.simulation.scenario import ScenarioEvent, parse
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
-from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, STEADY_SCRAPE_SECONDS, SourceName
+from etcdscope.scheduling import activity
 
 pytestmark = pytest.mark.replay
 
@@ -64,11 +66,26 @@ def test_a_member_that_lacks_cpu_keeps_the_polls_that_time_its_responses(faults)
     assert max(intervals(run, SourceName.RAFTVARS, "m3")) <= 1.0
 
 
+@pytest.mark.parametrize(
+    ("fault", "cause", "seconds"),
+    [
+        ("certificate=10d", "certificate-expiring", STEADY_SCRAPE_SECONDS),
+        ("commit=800ms", "backend-commit-slow", DEFAULT_SCRAPE_SECONDS),
+    ],
+)
+def test_only_an_old_warning_that_harms_no_client_lets_a_cluster_be_steady(fault, cause, seconds):
+    with patch.object(activity, "TRIGGER_LIFETIME_SECONDS", 10.0):
+        run = run_scenario(parse(f"cluster m1 m2 m3 leader=m1\n0s m3 {fault}\n100s end"))
+
+    assert [page[:2] for page in pages(run)] == [("opened", cause)]
+    assert intervals(run, SourceName.METRICS, "m1") == {seconds}
+
+
 def test_a_later_symptom_is_no_change_of_the_faults():
     evaluations = swept(ScenarioEvent(5.0, "m3", "isolated"), seconds=25)
 
     *_, last = stepped(State(DETECTORS), evaluations)
 
-    (incident,), activity = last.state.incidents, last.schedule.activity
+    (incident,), after = last.state.incidents, last.schedule.activity
     assert (incident.cause, bool(incident.effects)) == ("member-isolated", True)
-    assert incident.since <= activity.faults_changed_at < activity.findings_changed_at
+    assert incident.since <= after.faults_changed_at < after.findings_changed_at

@@ -24,7 +24,7 @@ from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 # A cluster of a fleet. Whatever happens to m1 begins at second 101.
 ROUTINE = ClusterSchedule(FLEET)
 COVERED = replace(ROUTINE, members={"m1": MemberPace.COVERED, "m2": MemberPace.COVERED})
-WITH_OLD_WARNING = replace(COVERED, activity=Activity(has_warning=True))
+WITH_OLD_WARNING = replace(COVERED, activity=Activity(has_problem=True))
 FAST = ROUTINE.after_failure(101.0)
 RATIONED = replace(COVERED.after_failure(101.0), lacks_slot=True)
 FROZEN = RATIONED.after_event("m1", MemberEvent.TIMED_OUT, 101.0)

@@ -13,10 +13,12 @@ from etcdscope.detect.facts.liveness import PortState, port_state, responds
 from etcdscope.detect.facts.reachability import not_following
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.anomalies import anomalies
+from etcdscope.diagnose.causes import HARM_CLIENTS
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.triage import is_unexplained
 from etcdscope.model.evaluation import Depth
-from etcdscope.model.finding import SELF, Severity, Subject
+from etcdscope.model.finding import SELF, Finding, Severity, Subject
+from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.impaired import impaired_endpoints
@@ -38,7 +40,8 @@ class Activity(Struct, frozen=True, kw_only=True):
     ``changed_at``: when a trigger, finding or blind spot last began or ended.
     ``faults_changed_at``: when a finding did that is no symptom of a fault that goes on.
     ``rationed_since``: the first of the consecutive detector runs in a rationed cluster.
-    ``members``: how many the cluster has. ``has_warning``: one is open that concerns it.
+    ``members``: how many the cluster has.
+    ``has_problem``: the polls show a sign of a fault, or a warning is open that is no mere risk.
     ``impaired``: in a rationed cluster, the endpoints that ``impaired_endpoints`` has returned.
     """
 
@@ -53,7 +56,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     unexplained: bool = False
     needs_peer_metrics: bool = False
     members: int = 0
-    has_warning: bool = False
+    has_problem: bool = False
     impaired: frozenset[str] = frozenset()
 
     def unchanged_since(self, profile: Profile) -> float:
@@ -67,7 +70,8 @@ class Activity(Struct, frozen=True, kw_only=True):
         now = state.window.now
         if not depth.runs_detectors:
             return replace(self, verdict_at=now) if depth is Depth.VERDICT else self
-        triggers = {key: self.triggers.get(key, now) for key in _triggers(state, profile)}
+        signs = [*_signs(state, profile)]
+        triggers = {key: self.triggers.get(key, now) for key in (*signs, *_warnings(state))}
         triggered = any(now - since < TRIGGER_LIFETIME_SECONDS for since in triggers.values())
         changed = _watched_keys(before, profile) ^ _watched_keys(state, profile)
         findings_changed = bool(changed)
@@ -89,10 +93,7 @@ class Activity(Struct, frozen=True, kw_only=True):
             needs_peer_metrics=rationed
             and _needs_peer_metrics(state.window, unexplained=unexplained),
             members=len(state.window.members),
-            has_warning=any(
-                one.severity > Severity.INFO and _concerns_cluster(one.subject, profile)
-                for one in state.incidents
-            ),
+            has_problem=bool(signs) or _has_more_than_risks(state, profile),
             impaired=impaired_endpoints(state) if rationed else frozenset(),
         )
 
@@ -117,11 +118,18 @@ def _symptom_keys(state: State) -> set[Hashable]:
     return {key for entry in lasting for key in entry.keys if key != entry.cause}
 
 
-def _triggers(state: State, profile: Profile) -> Iterator[Hashable]:
-    """Yield anomalies, findings and incidents. A change of severity counts as a new trigger.
+def _has_more_than_risks(state: State, profile: Profile) -> bool:
+    """A risk, such as a certificate that expires next week, needs no more polls than health."""
+    of_findings = (one.key for one in state.judged.findings if _warns(one))
+    of_incidents = ((i.cause, i.subject) for i in state.incidents if i.severity > Severity.INFO)
+    return any(
+        _concerns_cluster(subject, profile) and (cause in HARM_CLIENTS or subject.kind == SELF.kind)
+        for cause, subject in (*of_findings, *of_incidents)
+    )
 
-    The agent's own problems are excluded, because fast polling does not help with them.
-    """
+
+def _signs(state: State, profile: Profile) -> Iterator[Hashable]:
+    """Yield the triggers that the polls show, whether or not a detector names them."""
     yield from anomalies(state.window)
     if state.window.unknown_since is not None and any_apiserver_ready(state.window):
         yield "no write seen"  # observing a write takes two scrapes of an API server
@@ -129,12 +137,17 @@ def _triggers(state: State, profile: Profile) -> Iterator[Hashable]:
         yield "requests fail"
     if profile is CHECK and _is_observing(state.window):
         yield "check observes"
-    for finding in state.judged.findings:
-        if finding.severity > Severity.INFO and finding.subject.kind != SELF.kind:
-            yield finding.key, finding.severity
-    for incident in state.incidents:
-        if incident.severity > Severity.INFO and incident.subject.kind != SELF.kind:
-            yield incident.id, incident.cause, incident.severity
+
+
+def _warnings(state: State) -> Iterator[Hashable]:
+    """Yield the other triggers. A change of severity counts as a new one."""
+    yield from ((one.key, one.severity) for one in state.judged.findings if _warns(one))
+    yield from ((one.id, one.cause, one.severity) for one in state.incidents if _warns(one))
+
+
+def _warns(one: Finding | Incident) -> bool:
+    """The agent's own problems are excluded, because fast polling does not help with them."""
+    return one.severity > Severity.INFO and one.subject.kind != SELF.kind
 
 
 def _is_observing(window: Window) -> bool:

@@ -125,8 +125,7 @@ class ClusterSchedule(Struct, frozen=True):
         """
         if self.lacks_slot or self.missing:
             return self.is_covered and self.is_settled
-        has_problem = self.suspects_fault or self.activity.triggers or self.activity.has_warning
-        return not has_problem and self.is_covered
+        return self.is_covered and not (self.suspects_fault or self.activity.has_problem)
 
     @property
     def is_covered(self) -> bool:
