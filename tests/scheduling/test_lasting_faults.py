@@ -81,6 +81,14 @@ def test_only_an_old_warning_that_harms_no_client_lets_a_cluster_be_steady(fault
     assert intervals(run, SourceName.METRICS, "m1") == {seconds}
 
 
+def test_member_lists_that_go_on_to_differ_keep_their_incident_after_the_fast_polling():
+    lines = "cluster m1 m2 m3 leader=m1", "0s m4 added  m4 removed  m3 lists m1,m2,m3,m4", "80s end"
+    with patch.object(activity, "TRIGGER_LIFETIME_SECONDS", 8.0):
+        run = run_scenario(parse("\n".join(lines)))
+
+    assert [page[:2] for page in pages(run)] == [("opened", "membership-diverged")]
+
+
 def test_a_later_symptom_is_no_change_of_the_faults():
     evaluations = swept(ScenarioEvent(5.0, "m3", "isolated"), seconds=25)
 

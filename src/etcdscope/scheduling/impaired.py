@@ -2,14 +2,14 @@
 
 from typing import Final
 
-from etcdscope.detect.detector import Detector
+from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, Detector
 from etcdscope.detect.families.disks.backend import backend_commit_slow
 from etcdscope.detect.families.disks.disk import wal_fsync_slow
 from etcdscope.detect.status.cluster import failing_voters
 from etcdscope.diagnose.causes import HARM_CLIENTS, ISOLATED
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import Severity, Subject
-from etcdscope.model.signal import STATUS_SECONDS
+from etcdscope.model.signal import MEMBER_LIST, STATUS_SECONDS
 from etcdscope.model.source import SourceName
 
 # A member that lacks CPU is not among them: only its response times show that its disk is fine.
@@ -20,8 +20,9 @@ _FREQUENT_SOURCES: Final = frozenset({SourceName.RAFTVARS, SourceName.PROBE, Sou
 def needs_frequent_polls(detector: Detector) -> bool:
     """Return whether a finding of this detector would end for lack of samples."""
     sampled = any(s.read_by in _FREQUENT_SOURCES or s is STATUS_SECONDS for s in detector.needs)
+    compares_lists = MEMBER_LIST in detector.needs and detector.period != SLOW_PERIOD_SECONDS
     about_liveness = detector.planned or detector.reports_availability
-    return not detector.momentary and (sampled or about_liveness)
+    return not detector.momentary and (sampled or compares_lists or about_liveness)
 
 
 def impaired_endpoints(state: State) -> frozenset[str]:
