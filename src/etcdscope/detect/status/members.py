@@ -110,11 +110,23 @@ def _served(
         served = ServiceSince(Service.NOT_AT_ALL, before.impaired_since)
     elif one.condition is Condition.SERVING and _has_completed_nothing(window, member, before):
         served = ServiceSince(Service.NOT_AT_ALL, before.unserved_since)
+    elif served.service is Service.UNKNOWN and _returns_into_outage(window, one, before):
+        served = ServiceSince(Service.NOT_AT_ALL, before.unserved_since)
     if quorum_lost_at == inf or not one.responds or served.service is Service.NOT_AT_ALL:
         return served
     if has_quorum(window, member, quorum_lost_at):
         return served
     return ServiceSince(Service.NOT_AT_ALL, min(quorum_lost_at, window.now))
+
+
+def _returns_into_outage(window: Window, one: MemberStatus, before: MemberStatus) -> bool:
+    """Beside a silent voter, its first response would end an outage that no read has ended."""
+    is_back = one.responds and window.now - one.away.until < _NEW_READ_SECONDS
+    if not is_back or before.service is not Service.NOT_AT_ALL:
+        return False
+    earlier = [window.statuses.get(voter.id, _NO_STATUS) for voter in window.voters]
+    is_undecided = any(other.condition is Condition.SILENT for other in earlier)
+    return is_undecided and not any(other.completes_requests for other in earlier)
 
 
 def _has_completed_nothing(window: Window, member: str, before: MemberStatus) -> bool:
