@@ -42,6 +42,15 @@ class Failure(StrEnum):
 CONNECTION_FAILURES = frozenset(
     {Failure.REFUSED, Failure.TIMEOUT, Failure.UNREACHABLE, Failure.CLOSED}
 )
+TLS_FAILURES = frozenset(
+    {
+        Failure.TLS_EXPIRED,
+        Failure.TLS_UNTRUSTED,
+        Failure.TLS_REJECTED,
+        Failure.TLS_BROKEN,
+        Failure.TLS_MISMATCH,
+    }
+)
 
 
 # gc=False: these records are numerous and form no reference cycles, so tracking them is wasteful.
@@ -148,7 +157,8 @@ class TargetHealth(Struct, frozen=True, gc=False):
 
     ``since``: start of the current run of successes or failures. ``failures``: consecutive
     failures, 0 after a success. ``last_ok``: end of the last success, None for never. ``took``:
-    the seconds of the last poll, which ended ``at``.
+    the seconds of the last poll, which ended ``at``. ``tls_failed_at``: when a handshake last
+    failed, which only a running process does.
     """
 
     source: SourceName
@@ -161,3 +171,4 @@ class TargetHealth(Struct, frozen=True, gc=False):
     failures: int = 0
     last_ok: float | None = None
     took: float = 0.0
+    tls_failed_at: float = 0.0

@@ -4,7 +4,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.agent_lag import punctual_seconds
-from etcdscope.model.reading import Failure
+from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.signal import RAFT_TERM, UNANSWERED_SECONDS
 from etcdscope.model.source import (
     FAST_POLL_SOURCES,
@@ -26,7 +26,7 @@ def silent_since(window: Window, member: str) -> float:
     time in which nobody asked is no evidence against the member.
     """
     if (responded_at := window.last_response_at(member)) is None:
-        return window.began
+        return max(window.began, _last_handshake_at(window, member))
     at, unanswered = window.columns("", UNANSWERED_SECONDS, member).newest
     asked_at = at - unanswered if isinstance(unanswered, float) else -inf
     raft = window.targets_of(member).get(SourceName.RAFTVARS)
@@ -35,7 +35,13 @@ def silent_since(window: Window, member: str) -> float:
         responded_at = max(responded_at, min(raft.at, raft.since + CERTAIN_FAILURE_SECONDS))
     if heartbeat := window.targets_of(member).get(SourceName.HEARTBEAT):
         asked_at = max(asked_at, heartbeat.at + HEARTBEAT_SECONDS)
-    return max(responded_at, asked_at - RAFT_POLL_SECONDS)
+    return max(responded_at, asked_at - RAFT_POLL_SECONDS, _last_handshake_at(window, member))
+
+
+def _last_handshake_at(window: Window, member: str) -> float:
+    """Return until when TLS failed with a member that has since fallen silent. It ran until then."""
+    poll = window.targets_of(member).get(SourceName.STATUS)
+    return poll.tls_failed_at if poll and poll.failure in CONNECTION_FAILURES else 0.0
 
 
 @cached_per_window
@@ -83,6 +89,7 @@ def _responsive_seconds(window: Window, member: str, since: float) -> float:
 def _failed_for(window: Window, member: str) -> float:
     """Return for how many seconds all fast polls have failed, or 0 until that is certain."""
     responded_at = window.last_response_at(member) or window.began
+    responded_at = max(responded_at, _last_handshake_at(window, member))
     spans = [
         target.at - max(target.since, responded_at) if target.failure else 0.0
         for source, target in window.targets_of(member).items()

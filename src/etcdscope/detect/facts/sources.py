@@ -1,6 +1,6 @@
 """Poll failures that are not member faults: denied, unsupported on a learner, or outdated."""
 
-from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.reading import TLS_FAILURES, Failure, TargetHealth
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 
@@ -12,25 +12,18 @@ METRICS_REMEDY = (
     " etcd-expose-metrics: true"
 )
 _NOT_FOR_LEARNERS = (SourceName.MEMBERS, SourceName.HASHES)
-_TLS_FAILURES = (
-    Failure.TLS_EXPIRED,
-    Failure.TLS_UNTRUSTED,
-    Failure.TLS_REJECTED,
-    Failure.TLS_BROKEN,
-    Failure.TLS_MISMATCH,
-)
 
 
 def fails_handshake(window: Window, member: str) -> bool:
     """Return whether the member runs, but TLS fails between it and etcdscope."""
     poll = window.targets_of(member).get(SourceName.STATUS)
-    return poll is not None and poll.failure in _TLS_FAILURES
+    return poll is not None and poll.failure in TLS_FAILURES
 
 
 def rejects_polls(window: Window, member: str) -> bool:
     """Return whether the member runs, but rejects etcdscope's certificate, user or request."""
     poll = window.targets_of(member).get(SourceName.STATUS)
-    return poll is not None and poll.failure in (*_TLS_FAILURES, *DENIED, Failure.REJECTED)
+    return poll is not None and poll.failure in (*TLS_FAILURES, *DENIED, Failure.REJECTED)
 
 
 def refused_as_learner(window: Window, target: TargetHealth) -> bool:

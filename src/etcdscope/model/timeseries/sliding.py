@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from etcdscope.model.cluster import MemberList, quorum
-from etcdscope.model.reading import Failure, Reading, TargetHealth, Value
+from etcdscope.model.reading import TLS_FAILURES, Failure, Reading, TargetHealth, Value
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CLUSTER_ID,
@@ -119,6 +119,7 @@ def _update_targets(
         previous = new.get(target)
         failed = reading.failure is not None
         same_outcome = previous is not None and (previous.failure is not None) == failed
+        tls_failed_at = previous.tls_failed_at if previous else 0.0
         new[target] = TargetHealth(
             reading.source,
             reading.endpoint,
@@ -130,6 +131,7 @@ def _update_targets(
             detail=reading.detail,
             failures=(previous.failures if previous else 0) + 1 if failed else 0,
             last_ok=(previous.last_ok if previous else None) if failed else reading.ended,
+            tls_failed_at=reading.ended if reading.failure in TLS_FAILURES else tls_failed_at,
         )
     return new
 
