@@ -112,6 +112,13 @@ def test_an_old_object_does_not_hide_later_changes_that_have_no_time():
     assert [key.key for key in found.keys] == ["/app/a"]
 
 
+def test_writes_that_leave_the_time_in_their_object_are_not_taken_for_old_ones():
+    found = summary_of([(KEY, stored(A))] * 5, ChangeQuery(since=T + 600))
+
+    assert (found.writes, found.since) == (4, None)
+    assert "no known time" in found.notes[0]
+
+
 def test_the_samples_of_an_agent_date_plain_keys_and_a_restore_discards_them():
     times = RevisionTimes()
     for seconds, revision in ((0, 1), (5, 900), (10, 11), (20, 21), (30, 31)):

@@ -67,7 +67,7 @@ class ChangeSummarizer:
                 self.done = True
                 return
             # Objects have whole seconds.
-            if query.since and is_newest and written_at > 0 and at < int(query.since):
+            if is_newest and at < int(query.since or 0.0) and self._has_set_its_time(change):
                 self._skip_to(change.revision)
             self._object_time, self.revision = object_time, change.revision
             self._take(change, at)
@@ -96,6 +96,13 @@ class ChangeSummarizer:
             bursts=self._deletions.bursts(self._after, self._is_loss),
             notes=tuple(self._notes()),
         )
+
+    def _has_set_its_time(self, change: KeyChange) -> bool:
+        """A write that leaves the times in its object as they were may be much later."""
+        previous, _ = self._recent.get(change.key) or self._older.get(change.key) or (None, 0.0)
+        if previous is None:
+            return change.version == 1 and change.marks.not_before > 0
+        return change.marks.not_before > previous.marks.not_before
 
     def _skip_to(self, revision: int) -> None:
         self._after = max(self._after, revision)
