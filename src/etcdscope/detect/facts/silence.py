@@ -39,7 +39,7 @@ def silent_since(window: Window, member: str) -> float:
 
 
 def _last_handshake_at(window: Window, member: str) -> float:
-    """Return until when TLS failed with a member that has since fallen silent. It ran until then."""
+    """Return when TLS last failed with a member that is silent now. It ran until then."""
     poll = window.targets_of(member).get(SourceName.STATUS)
     return poll.tls_failed_at if poll and poll.failure in CONNECTION_FAILURES else 0.0
 

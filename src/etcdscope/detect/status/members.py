@@ -108,9 +108,9 @@ def _served(
     reads = latest_reads(window, member) if seems_back and is_settled else ()
     if reads and reads[-1].failed:  # it answers again, but has completed no read yet
         served = ServiceSince(Service.NOT_AT_ALL, before.impaired_since)
-    elif one.condition is Condition.SERVING and _has_completed_nothing(window, member, before):
-        served = ServiceSince(Service.NOT_AT_ALL, before.unserved_since)
-    elif served.service is Service.UNKNOWN and _returns_into_outage(window, one, before):
+    elif (
+        one.condition is Condition.SERVING and _has_completed_nothing(window, member, before)
+    ) or (served.service is Service.UNKNOWN and _returns_into_outage(window, one, before)):
         served = ServiceSince(Service.NOT_AT_ALL, before.unserved_since)
     if quorum_lost_at == inf or not one.responds or served.service is Service.NOT_AT_ALL:
         return served
