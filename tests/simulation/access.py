@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from math import inf
 
 from tests.simulation.causes import CAUSES
-from tests.simulation.message_rules import wait_seconds
+from tests.simulation.message_rules import mentions, wait_seconds
 from tests.simulation.pages import names, threads_of
 from tests.simulation.rules import Violation
 from tests.simulation.run import Run, run_scenario
@@ -68,7 +68,7 @@ def _first_reports(run: Run, fault: Fault) -> dict[str, float]:
         for thread in threads_of(run.chat)
         if thread.closed_at > fault.start
         for at, one in thread.updates
-        if names(one, fault)
+        if mentions(one, fault)
     )
     return {
         "reported": min((at for at, _ in pages), default=inf),

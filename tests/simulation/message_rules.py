@@ -159,10 +159,10 @@ def _is_known(run: Run, fault: Fault, at: float) -> bool:
 
 
 def _names(thread: Thread, fault: Fault, until: float) -> bool:
-    return any(_mentions(incident, fault) for at, incident in thread.updates if at <= until)
+    return any(mentions(incident, fault) for at, incident in thread.updates if at <= until)
 
 
-def _mentions(incident: Incident, fault: Fault) -> bool:
+def mentions(incident: Incident, fault: Fault) -> bool:
     _, _, others = incident.summary.partition("Also:")
     also = any(re.search(rf"\b{name}\b", others) for name in fault.member_names)
     return also or names(incident, fault)
