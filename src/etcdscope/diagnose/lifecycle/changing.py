@@ -9,7 +9,14 @@ from collections.abc import Sequence
 from typing import Final
 
 from etcdscope.detect.causality import KUBERNETES
-from etcdscope.diagnose.causes import CUT, LOSSY, NETWORK, explanations_for, subjects_match
+from etcdscope.diagnose.causes import (
+    ABSENT,
+    CUT,
+    LOSSY,
+    NETWORK,
+    explanations_for,
+    subjects_match,
+)
 from etcdscope.diagnose.description import describe_incident
 from etcdscope.diagnose.lifecycle import notifying
 from etcdscope.diagnose.lifecycle.flapping import (
@@ -35,7 +42,7 @@ from etcdscope.diagnose.lifecycle.wording import (
     with_extent,
     with_failing_requests,
 )
-from etcdscope.diagnose.tracks import Group, Key, current_key, explains, is_due
+from etcdscope.diagnose.tracks import Group, Key, Track, current_key, explains, is_due
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
@@ -206,7 +213,16 @@ def _recovering_if_over(tracked: OpenIncident, case: Case) -> OpenIncident:
     if case.group.root.present(case.inputs.now):
         return tracked
     latest = max(case.group.tracks.values(), key=lambda track: track.last)
-    return tracked.after(Trigger.EFFECTS_REMAIN, latest.finding.text)
+    return with_remaining(tracked, latest, case.inputs)
+
+
+def with_remaining(tracked: OpenIncident, effect: Track, inputs: RuleInputs) -> OpenIncident:
+    """A finding is held for up to a scrape interval after its member has returned."""
+    finding, member = effect.finding, effect.finding.subject.name
+    text = finding.text
+    if finding.detector in ABSENT and effect.last < inputs.now:
+        text = f"{inputs.context.names.get(member, member)} no longer seems to be missing"
+    return tracked.after(Trigger.EFFECTS_REMAIN, text)
 
 
 def _retained_keys(tracked: OpenIncident, *, planned: bool) -> set[Key]:

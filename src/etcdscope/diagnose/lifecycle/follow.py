@@ -238,7 +238,7 @@ class _Incidents:
         cause = self._inputs.tracks.get(tracked.cause)
         if cause and cause.present(now):
             return tracked
-        return tracked.after(Trigger.EFFECTS_REMAIN, finding.text)
+        return changing.with_remaining(tracked, case.group.root, self._inputs)
 
     def _notify_if_due(self, before: OpenIncident, after: OpenIncident, finding: Key) -> None:
         decision = decide(notifying.RULES, notifying.Update(before, after, self._inputs.now))
