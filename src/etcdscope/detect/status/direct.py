@@ -1,5 +1,7 @@
 """What the agent's own polls, port probes and the member's peers indicate."""
 
+from itertools import takewhile
+
 from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.host import state_evidence
 from etcdscope.detect.facts.leader import (
@@ -171,13 +173,21 @@ def refusing_since(window: Window, member: str) -> float:
     return refused_since(window, member) or window.last_response_at(member) or window.began
 
 
+def _peer_port_closed_at(window: Window, member: str) -> float:
+    """Return when the peer port was seen to close, or 0 if it was not, or has opened again."""
+    probes = [p for p in window.changes(member, PORT_STATE, "peer") if p.value != "silent"]
+    closed = [*takewhile(lambda probe: probe.value == PortState.REFUSED.value, reversed(probes))]
+    return closed[-1].at if 0 < len(closed) < len(probes) else 0.0
+
+
 def _of_refusing(window: Window, member: str) -> Sighting:
     since = refusing_since(window, member)
     if still_listed(window, member, since) is False:
         return Sighting(Indication.REMOVED)  # the next member list will lack it
-    peers = peer_reachability(window, member, since)
-    if peers.lost:
+    if peer_reachability(window, member, since).lost:
         return Sighting(Indication.REFUSES, heard=False)
+    # What its peers received while it drained says nothing once its peer port has closed too.
+    peers = peer_reachability(window, member, max(since, _peer_port_closed_at(window, member)))
     if peers.reached:
         drains = may_drain_unobserved(window, member)
         return Sighting(
