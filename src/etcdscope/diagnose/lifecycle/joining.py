@@ -21,6 +21,7 @@ from etcdscope.diagnose.causes import (
     DURING_RECOVERY,
     EPISODIC,
     INDEPENDENT_FAULTS,
+    ISOLATED,
     NEEDS_MEMBERS_BACK,
     NETWORK,
     ONE_INCIDENT_PER_CLUSTER,
@@ -37,6 +38,7 @@ from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.rules import RECONNECT_SECONDS, RECOVERY_SECONDS, Case
 from etcdscope.diagnose.tracks import can_reach
 from etcdscope.model.decision import Action, Decision
+from etcdscope.model.disruption import Harm
 from etcdscope.model.finding import CLUSTER, Severity
 
 # A cause that was seen this recently may still be present.
@@ -63,6 +65,28 @@ def restored_fault_goes_on(case: Case) -> Decision | None:
     has_paged = case.open.phase is Phase.RESTORED and case.incident.severity > Severity.INFO
     if has_paged and is_recurrence(case.finding, case.incident):
         return Decision(Action.CHANGE, "it is the fault that was reported before the restart")
+    return None
+
+
+def rest_of_restored_outage(case: Case) -> Decision | None:
+    """The quorum may have returned while etcdscope restarted, but not all of the members."""
+    finding, incident = case.finding, case.incident
+    if case.open.phase is not Phase.RESTORED or incident.cause not in NEEDS_MEMBERS_BACK:
+        return None
+    was_missing = any(
+        d.affected == finding.subject and d.blocks_writes for d in incident.disruptions
+    )
+    if (
+        not was_missing
+        or finding.detector not in ABSENT | ISOLATED
+        or finding.severity is Severity.INFO
+    ):
+        return None
+    of_cluster = (one for one in case.inputs.context.record.ongoing if one.affected == CLUSTER)
+    if not any(one.blocks_writes or one.harm is Harm.UNOBSERVED for one in of_cluster):
+        return Decision(Action.CHANGE, "its member was missing in that outage, and still is")
+    if case.group.root.seconds < RECONNECT_SECONDS:
+        return Decision(Action.JOIN, "its member was missing in that outage, which may go on")
     return None
 
 
@@ -203,6 +227,7 @@ def symptom(case: Case) -> Decision:
 RULES: Final = (
     members_fail_together,
     restored_fault_goes_on,
+    rest_of_restored_outage,
     unconfirmed_incident,
     latent_cause,
     dormant_incident,
