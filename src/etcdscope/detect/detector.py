@@ -188,7 +188,7 @@ class Detector(Struct, frozen=True, dict=True):
 
     def evaluable(self, window: Window) -> Window:
         """Return the window as the detector's function gets it."""
-        return _with_evaluable_members(window, self.needs) if self.needs else _with_all(window)
+        return _with_evaluable_members(window, self.needs)
 
     def __call__(self, window: Window, limits: Limits | None = None) -> list[Finding]:
         """Return the findings without the blind spots."""
@@ -198,18 +198,15 @@ class Detector(Struct, frozen=True, dict=True):
 @cached_per_window
 def _with_evaluable_members(window: Window, needs: tuple[Signal, ...]) -> Window:
     """Return the window, limited to the members that have the needed signals."""
-    whole = _with_all(window)
-    member_ids = whole.evaluable_members
+    member_ids = [m.id for m in window.members]
     for signal in needs:
-        member_ids = tuple([member for member in member_ids if window.fresh(member, signal)])
-    if member_ids == whole.evaluable_members:
-        return whole
-    return replace(window, evaluable_members=member_ids)
+        member_ids = [member for member in member_ids if window.fresh(member, signal)]
+    return _limited_to(window, tuple(member_ids))
 
 
 @cached_per_window
-def _with_all(window: Window) -> Window:
-    return replace(window, evaluable_members=tuple(m.id for m in window.members))
+def _limited_to(window: Window, member_ids: tuple[str, ...]) -> Window:
+    return replace(window, evaluable_members=member_ids)
 
 
 class DetectorOptions(TypedDict, total=False):

@@ -61,7 +61,7 @@ class Quantile(Struct, frozen=True):
     span: float
 
 
-class Growth(Struct, frozen=True, gc=False):
+class Growth(NamedTuple):
     """The increase of a counter from one scrape to a later one."""
 
     start: float
@@ -291,7 +291,7 @@ def _span(
 ) -> tuple[Sequence[float], Sequence[Value]]:
     """Return times and values of the span, and of the point before it."""
     series, since = window.columns(subject, signal, key), window.now - over
-    first = bisect_left(series.times, since)
+    first = series.first_from(since)
     if first == len(series.times) and (
         window.interval or series.newest.at > window.now - window.scrape_interval(subject, signal)
     ):

@@ -11,7 +11,6 @@ from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import wraps
-from inspect import signature
 from itertools import groupby
 from operator import countOf
 from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, cast
@@ -71,27 +70,10 @@ def cached_per_window(
 ) -> "Callable[Concatenate[Window, P], R]":
     """Cache the function's results per window while detectors run. Arguments must be hashable.
 
-    Many detectors need the same facts: which member leads, which members respond. An evaluation
-    asks a thousand times, so the two usual signatures have wrappers that pack no arguments.
+    Many detectors need the same facts: which member leads, which members respond.
     """
-    compute: Callable[..., R] = function
 
-    def of_cluster(window: "Window") -> R:
-        if (memo := window.memo) is None:
-            return compute(window)
-        result: R = memo.get(function, _NOT_CACHED)
-        if result is _NOT_CACHED:
-            result = memo[function] = compute(window)
-        return result
-
-    def of_member(window: "Window", member: Hashable) -> R:
-        if (memo := window.memo) is None:
-            return compute(window, member)
-        result: R = memo.get(key := (function, member), _NOT_CACHED)
-        if result is _NOT_CACHED:
-            result = memo[key] = compute(window, member)
-        return result
-
+    @wraps(function)
     def cached(window: "Window", /, *args: P.args, **kwargs: P.kwargs) -> R:
         memo = window.memo
         if memo is None:
@@ -102,8 +84,7 @@ def cached_per_window(
             result = memo[key] = function(window, *args, **kwargs)
         return result
 
-    wrappers: Mapping[tuple[str, ...], Callable[..., R]] = {(): of_cluster, ("member",): of_member}
-    return wraps(function)(wrappers.get(tuple(signature(function).parameters)[1:], cached))
+    return cached
 
 
 class Window(Struct, frozen=True):
