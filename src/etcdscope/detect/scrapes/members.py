@@ -20,6 +20,7 @@ from etcdscope.detect.facts.shutdown import process_restarts
 from etcdscope.detect.families.members.member import HOST_SILENT, still_frozen
 from etcdscope.detect.scrapes.elections import FLAP_LOOKBACK_SECONDS, returns_to_leader
 from etcdscope.detect.scrapes.evidence import failed_scrape, peer_links
+from etcdscope.detect.scrapes.links import cuts_between_followers
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.scraped import needs_leader_metrics
 from etcdscope.detect.status.voters import voters
@@ -209,6 +210,7 @@ def _misses_only_the_leader(window: Window, member: str) -> bool:
 
 
 def link_cut(window: Window, limits: Limits) -> Iterator[Finding]:
+    yield from cuts_between_followers(window)
     leader_id = leader(window)
     for member in window.voters:
         if _is_isolated(window, member.id) and _misses_only_the_leader(window, member.id):
