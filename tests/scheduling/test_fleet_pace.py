@@ -102,6 +102,15 @@ def test_a_symptom_waits_for_its_cause_also_in_the_clusters_that_do_not_report_t
     assert [page[:2] for page in pages(result)] == [("opened", "quorum-lost")]
 
 
+def test_a_fault_that_began_while_the_cluster_waited_has_no_exact_length():
+    with waiting_for_each_turn(8.0):
+        result = rationed("8s lag=800ms", "21.3s m1 isolated", "42s m1 rejoined", "85s end")
+
+    *_, last = (e.incident for e in result.events if e.incident and e.incident.disruptions)
+    assert last.note.startswith("Over after at least ")
+    assert last.impact.startswith("m1 served no request for at least ")
+
+
 def test_a_starved_agent_of_a_fleet_names_both_members_of_a_lost_quorum():
     result = rationed("12s lag=3s", "20s m2 killed", "50s m3 frozen", "80s end")
 

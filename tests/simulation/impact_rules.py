@@ -53,7 +53,7 @@ OUTAGE = re.compile(
 )
 STOPPED = re.compile(
     rf"((?:{_NAME}(?:, | and )?)+) (?:has |have )?(?:served no request|completed no write)"
-    rf" for {_LENGTH}"
+    rf" for (?:at least )?{_LENGTH}"
 )
 ERRORS = re.compile(r"\d+ % of the [\w -]+ failed for")
 SLOW = re.compile(r"typically (took|taken)|(is|was) slow to save changes")

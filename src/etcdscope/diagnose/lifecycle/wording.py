@@ -15,7 +15,11 @@ from etcdscope.diagnose.titles.wording import effect_clause, in_retrospect
 from etcdscope.diagnose.tracks import Group, Track, is_due
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.incident import Incident
-from etcdscope.model.public.retrospect import follows_an_outage, lasted, with_final_impact
+from etcdscope.model.public.retrospect import (
+    follows_an_outage,
+    over_after,
+    with_final_impact,
+)
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed, join_with_and
 from etcdscope.model.text.impact import impact_text, past_effect
@@ -155,4 +159,4 @@ def closing_note(incident: Incident, tracks: Sequence[Track], now: float) -> str
     if tracks and not any(track.observed for track in tracks):
         return "Not found again since etcdscope restarted."
     episodes = f" and {incident.episodes} episodes" if incident.episodes > 1 else ""
-    return f"Over after {elapsed(lasted(incident, now))}{episodes}."
+    return f"Over after {over_after(incident, now)}{episodes}."

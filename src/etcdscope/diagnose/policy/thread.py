@@ -17,7 +17,7 @@ from etcdscope.diagnose.recurrence import Recurrence, is_same_fault
 from etcdscope.model.disruption import merge
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident, Verdict
-from etcdscope.model.public.retrospect import lasted, with_final_impact
+from etcdscope.model.public.retrospect import over_after, with_final_impact
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, elapsed
 from etcdscope.model.text.impact import lost_leadership
@@ -153,7 +153,7 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
     elif merged or not has_recovered(latest):
         note = latest.note
     else:
-        note = f"Over after {elapsed(lasted(told, ended_at))}."
+        note = f"Over after {over_after(told, ended_at)}."
     if (loss := thread.restore_loss) and RESTORED not in note:
         note = f"{note} {loss}".lstrip()
     if latest.cause == FORCED != told.cause:  # it was part of the repair, but may have cost writes

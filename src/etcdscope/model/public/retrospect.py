@@ -7,13 +7,13 @@ from typing import Final
 from etcdscope.model.disruption import Disruption, Harm, merge
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Severity
-from etcdscope.model.impact import harmful, separate_outages
+from etcdscope.model.impact import harmful, separate_outages, unobserved
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
-from etcdscope.model.text.impact import impact_text
+from etcdscope.model.text.impact import ALIKE_SECONDS, impact_text
 
-_DURATION_IN_NOTE: Final = re.compile(r"^Over after [\d.]+ \w+")
+_DURATION_IN_NOTE: Final = re.compile(r"^Over after (?:at least )?[\d.]+ \w+")
 
 
 # Detectors average over up to this long, so their findings begin and end later than the fault.
@@ -25,6 +25,16 @@ _OUTAGE_NAMED_SECONDS: Final = 10.0
 def lasted(incident: Incident, now: float) -> float:
     """Return the seconds from its first symptom until it was over, or until ``now``."""
     return max(over_at(incident, now) - began_at(incident), 0.0)
+
+
+def over_after(incident: Incident, now: float) -> str:
+    """Word how long it lasted. It may have begun earlier, in a gap in the record."""
+    began = began_at(incident)
+    may_be_older = any(
+        gap.seconds >= ALIKE_SECONDS and gap.began < began <= gap.until + ALIKE_SECONDS
+        for gap in unobserved(incident.disruptions).parts
+    )
+    return "at least " * may_be_older + elapsed(lasted(incident, now))
 
 
 def began_at(incident: Incident) -> float:
@@ -135,7 +145,7 @@ def at_its_worst(versions: Sequence[Incident]) -> Incident:
         with_final_impact(shown, last),
         since=last.since,
         closed_at=last.closed_at,
-        note=_DURATION_IN_NOTE.sub(f"Over after {elapsed(lasted(last, last.since))}", last.note),
+        note=_DURATION_IN_NOTE.sub(f"Over after {over_after(last, last.since)}", last.note),
         merged_into=last.merged_into,
         ended_by=last.ended_by,
         closure=last.closure,

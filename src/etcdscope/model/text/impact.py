@@ -55,7 +55,7 @@ def impact_sentences(
         *say.outages(disruptions),
         *say.errors(of_etcd if most_fail else ()),
         *say.expired_leases(found),
-        *say.failing_parts(found),
+        *say.failing_parts(disruptions),
         *say.slowness(found),
         *say.errors(() if most_fail else of_etcd),
         *say.errors(one for one in found if one.affected.kind == "apiserver"),
@@ -218,14 +218,15 @@ class _Speaker:
 
     def failing_parts(self, disruptions: Sequence[Disruption]) -> Iterator[str]:
         whole = outages(disruptions).seconds
-        stops = [one for one in disruptions if one.stops_writes and not one.share]
+        stops = [one for one in harmful(disruptions) if one.stops_writes and not one.share]
         for kind in _PART_KINDS:
             for total in _by_part(stops, kind, whole + ALIKE_SECONDS if whole else 0.0):
                 who, several = _names(total.parts)
                 tense = (" have" if several else " has") * self._goes_on(total)
                 of_all = all(one.requests is Requests.ALL for one in total.parts)
                 what = "served no request" if of_all and kind == "member" else "completed no write"
-                yield f"{who}{tense} {what} {self._for(total)}."
+                how_long = _outage_length(total, disruptions) + " in all" * (len(total.periods) > 1)
+                yield f"{who}{tense} {what} for {how_long}."
 
     def slowness(self, disruptions: Sequence[Disruption]) -> Iterator[str]:
         slow = [one for one in disruptions if one.harm is Harm.SLOW]

@@ -10,7 +10,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.disruption import Interval, ServiceRecord
 from etcdscope.model.impact import outages, separate_outages
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
-from etcdscope.model.public.retrospect import began_at, lasted
+from etcdscope.model.public.retrospect import began_at, over_after
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import (
     certainty,
@@ -184,7 +184,7 @@ def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
     if incident.closed_at is None:
         yield "Closed: not yet"
     else:
-        yield f"Over after: {elapsed(lasted(incident, incident.closed_at))}"
+        yield f"Over after: {over_after(incident, incident.closed_at)}"
         yield f"Closed: {timestamp(incident.closed_at, zone)}"
     yield f"Id: {incident.id}"
 

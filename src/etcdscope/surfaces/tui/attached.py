@@ -19,9 +19,8 @@ from etcdscope.etcd.http import HttpClient
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public import contract, received
 from etcdscope.model.public.reshaping import parse_iso_time
-from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.public.retrospect import over_after
 from etcdscope.model.records import replace
-from etcdscope.model.text.formatting import elapsed
 from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus
@@ -212,7 +211,7 @@ def _changes(
             # While an incident recovers, its summary describes another finding that outlasts it.
             reported = timeline.events_of(ident, at)[-1:]
             summary = reported[0].incident.summary if reported else incident.summary
-            note = f"Over after {elapsed(lasted(incident, at))}."
+            note = f"Over after {over_after(incident, at)}."
             over = replace(incident, summary=summary, recovering=False, closed_at=at, note=note)
             changes.append((EventKind.CLOSED, at, over))
     return [Event(kind, when, one.cluster, incident=one) for kind, when, one in changes]
