@@ -7,7 +7,9 @@ from typing import NamedTuple
 
 from etcdscope.detect.facts.leader import leader_signal
 from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns
+from etcdscope.detect.facts.sources import fails_handshake
 from etcdscope.model.signal import LIVENESS, PORT_STATE, PROCESS_START
+from etcdscope.model.status import MemberStatus
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A process that serves for less time than this is short-lived.
@@ -91,6 +93,9 @@ def _first_response(window: Window, member: str, exited_at: float) -> float:
 def _has_ended(window: Window, member: str, loop: list[Life], last_exit: float) -> bool:
     """Return whether the member has stayed up, or down, for longer than the loop would allow."""
     responded_at = _first_response(window, member, last_exit)
+    if responded_at == inf and fails_handshake(window, member):
+        # It runs, and has done so since its condition last changed.
+        responded_at = max(last_exit, window.statuses.get(member, MemberStatus()).since)
     if responded_at == inf:
         backoff = max(2 * (loop[0].responded_at - loop[0].previous_exit), FIRST_BACKOFF_SECONDS)
         return window.now - last_exit > backoff + STARTUP_SECONDS

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.shutdown import (
     graceful_shutdowns,
     process_restarts,
 )
+from etcdscope.detect.facts.sources import fails_handshake
 from etcdscope.detect.facts.starts import FailedStarts, failed_starts
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
@@ -129,7 +130,8 @@ def _loop_finding(window: Window, member: str, loop: RestartLoop) -> Finding:
     crashes = 0 if exits_look_alike(window, member) else loop.crashes
     kind = "crash loop" if crashes > 1 else "restart loop"
     verb = "was stopped" if not loop.crashes else "crashed" if crashes == loop.exits else "exited"
-    now = "" if responds(window, member) else "; it is down now"
+    runs = responds(window, member) or fails_handshake(window, member)
+    now = "" if runs else "; it is down now"
     return Finding(
         Subject.member(member),
         loss_severity(window),
