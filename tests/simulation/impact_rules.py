@@ -97,6 +97,7 @@ def _false_claims(run: Run, said: Statement) -> Iterator[str]:
 
     def exceeds(length: str, name: str) -> bool:
         real, times = truth.service.seconds(name, *span), len(truth.service.during(name, *span))
+        real += _removed_seconds(run, name, said.at)
         return not times or _seconds(length) > real + times * _tolerance(run, *span, real)
 
     if UNAFFECTED.search(text):
@@ -114,6 +115,16 @@ def _false_claims(run: Run, said: Statement) -> Iterator[str]:
     exited = {name for at, name in truth.service.exits if at <= said.at}
     if {f"kube-{name.replace(' ', '-')}" for name in LOST.findall(text)} - exited:
         yield "leadership"
+
+
+def _removed_seconds(run: Run, name: str, at: float) -> float:
+    """A removed member serves nobody either, and counts until the agent reads the next list."""
+    removals = (
+        e.at
+        for e in run.scenario.events
+        if e.verb == "removed" and e.at < at and name in e.who.split(",")
+    )
+    return min(at - max(removals, default=at), SLOW_POLL_SECONDS)
 
 
 def _were_held_up(run: Run, span: tuple[float, float], text: str) -> bool:
