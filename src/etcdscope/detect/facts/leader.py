@@ -140,8 +140,8 @@ def leader_changes(window: Window, over: float) -> list[tuple[float, str, str]]:
     return [(new[0], old[1], new[1]) for old, new in pairwise(leaders)]
 
 
-def was_recently_leader(window: Window, member: str) -> bool:
-    return "leader" in window.values(member, RAFT_STATE, over=STEP_DOWN_SECONDS)
+def was_recently_leader(window: Window, member: str, seconds_ago: float = 0.0) -> bool:
+    return "leader" in window.values(member, RAFT_STATE, over=seconds_ago + STEP_DOWN_SECONDS)
 
 
 def has_quorum(window: Window, member: str, since: float) -> bool:

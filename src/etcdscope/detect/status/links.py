@@ -5,7 +5,7 @@ from itertools import chain, permutations
 from math import inf
 from typing import Final
 
-from etcdscope.detect.facts.agent_lag import max_read_age
+from etcdscope.detect.facts.agent_lag import max_read_age, may_poll_less
 from etcdscope.detect.facts.arrivals import (
     IN_FLIGHT_SECONDS,
     USUAL_PERIOD,
@@ -200,6 +200,8 @@ def _overdue(
             yield (leader_id, voter.id), since
         # Of three members, a leader that has lost its quorum has lost both links.
         lost_both = len(window.voters) == 3 and was_recently_leader(window, voter.id)
+        # Of more, it has lost most. A late agent's next scrape still has its last heartbeats.
+        lost_both |= may_poll_less(window) and was_recently_leader(window, voter.id, loss.seconds)
         for peer in loss.agreeing:
             if (requests := messages.get((voter.id, peer))) is None:
                 continue
