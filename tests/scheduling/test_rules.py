@@ -34,6 +34,7 @@ NEW_SYMPTOM = replace(FOUND, findings_changed_at=129.0)
 NAMED = FROZEN.after_evaluation(FOUND, ["m1"], 102.0)
 LASTING = replace(FOUND, detectors_ran_at=115.0, members=3)
 SETTLED = FROZEN.after_evaluation(LASTING, ["m1"], 115.0)
+SETTLED_NO_PAGE = replace(SETTLED, activity=replace(LASTING, without_raft_status=frozenset({"m1"})))
 SETTLED_EXIT = KILLED.after_evaluation(LASTING, ["m1"], 115.0)
 IMPAIRED = replace(RATIONED, activity=replace(LASTING, impaired=frozenset({"m3"})))
 JUST_IMPAIRED = replace(IMPAIRED, activity=replace(IMPAIRED.activity, faults_changed_at=110.0))
@@ -87,6 +88,8 @@ POLLS = [
     (SETTLED, "m1 raftvars", 120.0, 123.0, "settled_missing_member"),
     (SETTLED, "m1 ports", 120.0, 135.0, "settled_missing_member"),
     (SETTLED, "m1 metrics", 120.0, 180.0, "settled_missing_member"),
+    (SETTLED_NO_PAGE, "m1 status", 120.0, 123.0, "settled_missing_member"),
+    (SETTLED_NO_PAGE, "m1 raftvars", 120.0, 135.0, "settled_missing_member"),
     (SETTLED_EXIT, "m1 ports", 120.0, 123.0, "settled_missing_member"),
     (SETTLED_EXIT, "m1 raftvars", 120.0, 135.0, "settled_missing_member"),
     (SETTLED, "m3 raftvars", 120.0, 122.5, "beside_missing_member"),

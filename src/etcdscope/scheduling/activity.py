@@ -19,7 +19,9 @@ from etcdscope.diagnose.triage import is_unexplained
 from etcdscope.model.evaluation import Depth
 from etcdscope.model.finding import SELF, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.impaired import impaired_endpoints
 from etcdscope.scheduling.profile import CHECK, FLEET, Profile
@@ -43,6 +45,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     ``members``: how many the cluster has.
     ``has_problem``: the polls show a sign of a fault, or a warning is open that is no mere risk.
     ``impaired``: in a rationed cluster, the endpoints that ``impaired_endpoints`` has returned.
+    ``without_raft_status``: in a rationed cluster, the endpoints that are not known to serve it.
     """
 
     verdict_at: float = -inf
@@ -58,6 +61,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     members: int = 0
     has_problem: bool = False
     impaired: frozenset[str] = frozenset()
+    without_raft_status: frozenset[str] = frozenset()
 
     def unchanged_since(self, profile: Profile) -> float:
         """In a fleet some response is always late, so only findings count there."""
@@ -95,7 +99,17 @@ class Activity(Struct, frozen=True, kw_only=True):
             members=len(state.window.members),
             has_problem=bool(signs) or _has_more_than_risks(state, profile),
             impaired=impaired_endpoints(state) if rationed else frozenset(),
+            without_raft_status=_without_raft_status(state.window) if rationed else frozenset(),
         )
+
+
+def _without_raft_status(window: Window) -> frozenset[str]:
+    return frozenset(
+        endpoint
+        for (source, endpoint), poll in window.targets.items()
+        if source is SourceName.RAFTVARS
+        if poll.last_ok is None or poll.failure is Failure.UNSUPPORTED
+    )
 
 
 def finding_keys(state: State) -> set[Hashable]:

@@ -204,13 +204,16 @@ def status_in_triage(schedule: ClusterSchedule, last: LastPoll, now: float) -> f
 def settled_missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
     """In a settled cluster, one source looks for a member's return every FLEET_HEARTBEAT_SECONDS.
 
-    That is the port probe if its process has exited, and otherwise the raft status. The other of
-    these two is polled once a round, and the remaining sources every SETTLED_OTHERS_SECONDS.
+    That is the port probe if its process has exited, and otherwise the raft status, or Status where
+    that is not served. The other of the first two is polled once a round, and the remaining sources
+    every SETTLED_OTHERS_SECONDS.
     """
     if (since := schedule.missing.get(last.endpoint)) is None or not schedule.is_settled:
         return None
     has_exited = schedule.refused_at >= since - TRIAGE_SECONDS
-    if last.source is (SourceName.PORTS if has_exited else SourceName.RAFTVARS):
+    is_served = last.endpoint not in schedule.activity.without_raft_status
+    of_process = SourceName.RAFTVARS if is_served else SourceName.STATUS
+    if last.source is (SourceName.PORTS if has_exited else of_process):
         return _on_grid(schedule, last, FLEET_HEARTBEAT_SECONDS)
     if last.source in (SourceName.PORTS, SourceName.RAFTVARS, SourceName.HOST):
         return _on_grid(schedule, last, STEADY_SCRAPE_SECONDS)
