@@ -113,7 +113,8 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
     repaired = _repaired_unscraped(window, scrapes)
     samples = replace(samples, by_direction={**repaired, **samples.by_direction})
     unseen = {**_still_silent(before, samples, window.now), **given_up(scrapes, samples)}
-    found = blame(samples.measured(unseen)) if samples.are_current else before.blame
+    measured = samples.measured(() if _only_reconnects(before, samples, unseen) else unseen)
+    found = blame(measured) if samples.are_current else before.blame
     evidence = {**_blamed(found, samples, window.now), **unseen, **samples.by_direction}
     stalled = (d for d, one in evidence.items() if one.sign is LinkSign.ONE_STREAM_STALLS)
     losses = dict(replication_losses(window, messages))
@@ -258,6 +259,21 @@ def _still_silent(
         and samples.members.issuperset(direction)
         and stays(direction)
     }
+
+
+def _only_reconnects(
+    before: LinkStatuses, samples: LinkSamples, unseen: Mapping[Direction, LinkSample]
+) -> bool:
+    """Return whether the only silence is remembered from a fault that has ended.
+
+    To blame it would make further directions count as cut, which would then confirm each other.
+    """
+    return (
+        all(before.direction(*one).state is LinkState.RECONNECTING for one in unseen)
+        and not any(one.sign is LinkSign.GIVEN_UP for one in unseen.values())
+        and not any(one.is_silent for one in samples.by_direction.values())
+        and not any(least for least, _ in samples.unheard.values())
+    )
 
 
 def _blamed(found: Blame, samples: LinkSamples, now: float) -> dict[Direction, LinkSample]:
