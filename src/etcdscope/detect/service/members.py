@@ -261,7 +261,7 @@ def _raised_at(window: Window, member: str, seen_at: float) -> float:
 
     The revisions between both polls took some time at the former rate of writes.
     """
-    clear_at = max((p.at for p in window.points(member, ALARMS) if not p.value), default=inf)
+    clear_at = max((p.at for p in window.points(member, ALARMS) if p.value == ()), default=inf)
     revisions = window.samples(member, REVISION)
     before = [one for one in revisions if one.at <= clear_at]
     after = next((one for one in revisions if one.at > clear_at), None)
