@@ -133,9 +133,15 @@ class _Draft:
             or ((one.affected, one.witness) == (CLUSTER, Witness.AGENT) and not is_of_lease)
             # The reads that timed out while a member served none were not slow.
             or (one.affected == sign.affected and one.blocks_writes and sign.harm is Harm.SLOW)
+            or (one.affected == sign.affected and self._was_long_unobserved(one))
         )
         began = max(sign.began, self.record.began, *earlier)
         return replace(sign, began=began, until=max(sign.until, began))
+
+    def _was_long_unobserved(self, one: Disruption) -> bool:
+        """A diagnosis takes less time, so the member may have served after its last response."""
+        is_long = one.seconds > MAX_GAP_SECONDS + 3 * self._window.interval
+        return one.affected.kind == "member" and one.harm is Harm.UNOBSERVED and is_long
 
     def _end_of(self, one: Disruption, successor: Disruption | None) -> float:
         """Return when it ended, which may have been before this evaluation or after the last."""
