@@ -172,12 +172,17 @@ def test_an_old_release_fails_with_its_advisories(member, capsys):
     assert "CVE-2026-73500" in report["checks"][0]["evidence"]
 
 
-def test_files_are_found_through_a_configuration_file(member, audit):
+def write_config(member, changes=()):
+    flags = member.flags | dict(changes)
     for side, prefix in (("client", ""), ("peer", "peer-")):
-        section = {name: member.flags.pop(prefix + name) for name in TLS_FLAGS}
-        member.flags[f"{side}-transport-security"] = section
-    lines = (f"{name}: {json.dumps(value)}\n" for name, value in member.flags.items())
-    (member.folder / "config").write_text("".join(lines))
+        flags[f"{side}-transport-security"] = {name: flags.pop(prefix + name) for name in TLS_FLAGS}
+    file = member.folder / "config"
+    file.write_text("".join(f"{name}: {json.dumps(value)}\n" for name, value in flags.items()))
+    return file
+
+
+def test_files_are_found_through_a_configuration_file(member, audit):
+    write_config(member)
     (member.folder / "peer.key").chmod(0o644)
     with member.running(arguments=["--config-file=config"]):
         _, report = audit(*member.access, ACCEPTED)
@@ -186,6 +191,27 @@ def test_files_are_found_through_a_configuration_file(member, audit):
         {"key-permissions"},
         {"secrets-encrypted"},
     )
+
+
+def test_a_changed_configuration_file_shows_dangers_but_rules_none_out(member, audit):
+    write_config(member, {"listen-client-urls": f"{member.url},http://{free_address()}"})
+    with member.running(arguments=["--config-file=config"]):
+        peer_urls = f"{member.flags['listen-peer-urls']},http://{free_address()}"
+        file = write_config(member, {"listen-peer-urls": peer_urls})
+        os.utime(file, (later := time.time() + 60, later))
+        code, changed = audit(*member.access, ACCEPTED)
+        file.unlink()
+        _, removed = audit(*member.access, ACCEPTED)
+
+    of_peers = {"peer-tls", "peer-cert-auth"}
+    doubted = {"client-tls", "client-cert-auth", "authentication", "separate-ca", "pki-owner"}
+    doubted |= {"data-dir-permissions", "data-dir-owner"}
+    doubted |= {"certificate-permissions", "key-permissions"}
+    explained = {one["id"] for one in changed["checks"] if "has changed since" in one["evidence"]}
+    assert (code, ids(changed, "fail")) == (2, of_peers)
+    assert ids(changed, "unknown") == doubted | {"secrets-encrypted"}
+    assert explained == doubted | of_peers
+    assert ids(removed, "unknown") >= doubted | of_peers
 
 
 def test_passwords_count_as_authentication_and_unreadable_secrets_are_unknown(member, audit):

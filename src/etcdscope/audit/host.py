@@ -27,13 +27,17 @@ _FILE_BYTES: Final = 4 << 20
 # The start of a process is counted from the boot, whose time is known in whole seconds.
 _START_ERROR_SECONDS: Final = 2.0
 _UNSEEN: Final = "its files are not visible; run the audit as root on the member's host"
+_MAY_DIFFER: Final = "so it may run with other listeners and files"
 
 # By path; None for a file that cannot be examined.
 Stats = dict[str, os.stat_result | None]
 
 
 class HostFacts(Struct, frozen=True):
-    """A member's settings and files; empty if it runs elsewhere. ``uid``: of its process."""
+    """A member's settings and files; empty if it runs elsewhere. ``uid``: of its process.
+
+    ``doubt``: why its configuration file may not show what it runs with.
+    """
 
     settings: Mapping[str, str] = {}
     uid: int = 0
@@ -42,14 +46,16 @@ class HostFacts(Struct, frozen=True):
     certificates: Stats = {}
     manifests: Stats = {}
     trusted: dict[str, Bundle] = {}
+    doubt: str = ""
 
 
-def host_facts(pid: int) -> HostFacts:
+def host_facts(pid: int, started_at: float | None) -> HostFacts:
     """Examine the files as the process sees them, which may be inside a container. Blocks."""
     files = Files()
     process, settings = files.stat(f"{files.proc}/{pid}"), _settings(files, pid)
+    doubt = _doubt(files, pid, started_at)
     if process is None or settings is None:
-        return HostFacts()
+        return HostFacts(doubt=doubt)
 
     def named(*flags: str) -> list[str]:
         return [path for flag in flags if (path := settings.get(flag))]
@@ -73,6 +79,7 @@ def host_facts(pid: int) -> HostFacts:
         ),
         manifests={path: found for path in MANIFESTS if (found := files.stat(path))},
         trusted={path: bundle_of(_read(files, pid, path)) for path in named(*_TRUSTED)},
+        doubt=doubt,
     )
 
 
@@ -91,6 +98,20 @@ def config_has_changed(pid: int, started_at: float | None) -> bool:
     return bool(
         started_at and modified_at and inf > modified_at > started_at + _START_ERROR_SECONDS
     )
+
+
+def _doubt(files: Files, pid: int, started_at: float | None) -> str:
+    options = LocalMember("", pid, files).options()
+    modified_at = _config_modified_at(files, pid)
+    if modified_at is None or options is None or options.variables is None:
+        return ""  # it has no such file, or this user sees no more than another host does
+    if modified_at == inf:
+        return f"its configuration file is missing or cannot be examined, {_MAY_DIFFER}"
+    if started_at is None:
+        return f"its start time is not known and may precede its configuration file, {_MAY_DIFFER}"
+    if config_has_changed(pid, started_at):
+        return f"its configuration file has changed since it started, {_MAY_DIFFER}"
+    return ""
 
 
 def _config_modified_at(files: Files, pid: int) -> float | None:

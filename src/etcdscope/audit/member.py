@@ -23,6 +23,14 @@ from etcdscope.sources.ports import MAX_URLS
 from etcdscope.sources.tcp_probe import advertised_port
 
 _NO_CONNECTION: Final = "etcdscope cannot connect to it from here; run the audit on its host"
+# The checks that take the member's listeners or the paths of its files from its settings.
+_FROM_SETTINGS: Final = frozenset(
+    {
+        *("client-tls", "client-cert-auth", "peer-tls", "peer-cert-auth", "authentication"),
+        *("separate-ca", "data-dir-permissions", "data-dir-owner"),
+        *("pki-owner", "certificate-permissions", "key-permissions"),
+    }
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +49,8 @@ class MemberAuditor:
     expiry_share: float = WARNING_SHARE
 
     async def checks(self, target: AuditTarget) -> list[AuditCheck]:
-        host = await in_thread(partial(host_facts, target.pid)) if target.pid else HostFacts()
+        examine = partial(host_facts, target.pid, target.started_at)
+        host = await in_thread(examine) if target.pid else HostFacts()
         flags = host.settings or target.pod_flags or await self._command_line(target)
         client_urls = (target.endpoint, *target.client_urls, *_plain_listeners(flags, "client"))
         client_urls += _plain_listeners(flags, "client-http")
@@ -67,10 +76,12 @@ class MemberAuditor:
                 separate_ca(self.policy.kubernetes_ca, secured, host.trusted)
             ]
         static_pod = target.pod_flags is not None
-        return [
+        checks = [
             *(check_of(rule, target.name, *parts) for rule, parts in assessed.items() if parts),
             *file_checks(target.name, host, tls=bool(secured), static_pod=static_pod),
         ]
+        doubted = _FROM_SETTINGS | ({"pprof"} if flags.get("listen-client-http-urls") else set())
+        return [_in_doubt(c, host.doubt) if host.doubt and c.id in doubted else c for c in checks]
 
     async def _command_line(self, target: AuditTarget) -> Mapping[str, str]:
         port = advertised_port(target.endpoint)
@@ -108,6 +119,13 @@ class MemberAuditor:
         if self.prober is None or port is None:
             return unknown(_NO_CONNECTION)
         return ports.hides_pprof(port.url, await self.prober.pprof_status(port))
+
+
+def _in_doubt(check: AuditCheck, doubt: str) -> AuditCheck:
+    """Settings that may not be in effect can show a danger, but cannot rule one out."""
+    if check.status == "pass":
+        return replace(check, status="unknown", evidence=doubt)
+    return replace(check, evidence=f"{check.evidence}; {doubt}")
 
 
 def _of_side(side: str, found: Sequence[PortFacts]) -> Iterator[tuple[str, list[Assessment]]]:

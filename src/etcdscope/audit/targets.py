@@ -8,7 +8,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.model.cluster import Member
 from etcdscope.model.records import replace
-from etcdscope.model.signal import VERSION
+from etcdscope.model.signal import PROCESS_START, VERSION
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import ETCD
 from etcdscope.sources.procfs.by_url import process_at
@@ -22,7 +22,7 @@ class AuditTarget(Struct, frozen=True):
     """A member, or an endpoint whose member is not known.
 
     ``endpoint``: where etcdscope reaches it. ``pid``: 0 if it runs on another host. ``pod_flags``:
-    None unless it is known to be a static pod.
+    None unless it is known to be a static pod. ``started_at``: of its process, if known.
     """
 
     name: str
@@ -33,6 +33,7 @@ class AuditTarget(Struct, frozen=True):
     answers: bool = False
     pid: int = 0
     pod_flags: Mapping[str, str] | None = None
+    started_at: float | None = None
 
 
 def targets_of(window: Window, endpoints: Sequence[str]) -> list[AuditTarget]:
@@ -51,6 +52,7 @@ def _of_member(window: Window, member: Member) -> AuditTarget:
         window.string(member.id, VERSION, within=RECENT) or "",
         window.last_response_at(member.id) is not None,
         pod_flags=next((dict(pod.flags) for pod in own), None),
+        started_at=window.number(member.id, PROCESS_START),
     )
 
 
