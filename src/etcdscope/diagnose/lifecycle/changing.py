@@ -41,6 +41,7 @@ from etcdscope.diagnose.lifecycle.wording import (
     as_worsened,
     with_extent,
     with_failing_requests,
+    with_rest_of_outage,
 )
 from etcdscope.diagnose.tracks import Group, Key, Track, current_key, explains, is_due
 from etcdscope.model.decision import Action, Decision
@@ -197,6 +198,8 @@ def _updated_incident(case: Case, severity: Severity) -> Incident:
     )
     incident = describe_incident(incident, case.group, inputs.catalog, inputs.context)
     incident = with_extent(incident, cause.last)
+    missing = (one for one in inputs.missing_otherwise(cause) if one.last == inputs.now)
+    incident = with_rest_of_outage(incident, [one.finding.subject.name for one in missing])
     return with_failing_requests(incident, case.group, inputs.now, inputs.catalog)
 
 

@@ -57,6 +57,18 @@ def members_fail_together(case: Case) -> Decision | None:
     return Decision(Action.JOIN, "both went down at the same moment, or were missing in one outage")
 
 
+def rest_of_outage(case: Case) -> Decision | None:
+    """The page about a lost quorum has named all missing members, whether down or frozen."""
+    cause, root = case.inputs.tracks.get(case.open.cause), case.group.root
+    if cause is None or root not in case.inputs.missing_otherwise(cause):
+        return None
+    if case.incident.accepted or case.finding.severity > case.incident.severity:
+        return None
+    if seconds_since_cause(case) > root.hold_seconds:
+        return Decision(Action.CHANGE, "both were missing in one outage, and this one still is")
+    return Decision(Action.JOIN, "both were missing in one outage, in different ways")
+
+
 def restored_fault_goes_on(case: Case) -> Decision | None:
     """A restarted etcdscope may find the same fault under another cause id or subject.
 
@@ -226,6 +238,7 @@ def symptom(case: Case) -> Decision:
 # The first rule that applies decides. Those after independent_fault see only symptoms.
 RULES: Final = (
     members_fail_together,
+    rest_of_outage,
     restored_fault_goes_on,
     rest_of_restored_outage,
     unconfirmed_incident,

@@ -64,6 +64,19 @@ class RuleInputs(Struct, frozen=True):
             and (_crashed_together(cause, other) or _share_an_outage(cause, other))
         )
 
+    def missing_otherwise(self, cause: Track) -> list[Track]:
+        """Return the members that were missing in one outage with it, but in another way."""
+        if cause.finding.detector not in ABSENT:
+            return []
+        return [
+            other
+            for (detector, subject), other in self.tracks.items()
+            if detector in ABSENT
+            and detector != cause.finding.detector
+            and subject != cause.finding.subject
+            and max(cause.first_outage_at, other.first_outage_at) <= min(cause.last, other.last)
+        ]
+
 
 def _crashed_together(first: Track, second: Track) -> bool:
     is_near = abs(first.since - second.since) <= SIMULTANEOUS_FAILURE_SECONDS + first.interval

@@ -71,6 +71,14 @@ def as_flapping(incident: Incident) -> Incident:
     return as_recovering(incident, state, Effect.MAY_RETURN)
 
 
+def with_rest_of_outage(incident: Incident, members: Sequence[str]) -> Incident:
+    """Name the members that stay in the incident of an outage, although their fault differs."""
+    if not members:
+        return incident
+    names = sorted(incident.names.get(member, member) for member in members)
+    return replace(incident, summary=f"{incident.summary} (still missing: {join_with_and(names)})")
+
+
 def with_extent(incident: Incident, last_seen: float) -> Incident:
     """Add the other affected members and the number of episodes to the summary."""
     summary = incident.summary
