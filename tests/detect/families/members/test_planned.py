@@ -221,3 +221,12 @@ def test_the_named_removal_does_not_depend_on_the_hash_seed(first: int) -> None:
     (finding,) = membership_changing(window({"m1": {MEMBER_LIST: lists}}, members="m1"))
 
     assert finding.summary.startswith(f"m{first} was removed")
+
+
+@pytest.mark.parametrize("last_listed", [2, 16, 300])
+def test_the_last_list_with_a_member_does_not_date_its_removal(last_listed: float) -> None:
+    lists = ago((last_listed, listed("m1 m2 m3 m9")), (1, listed("m1 m2 m3")))
+
+    (finding,) = membership_changing(window({"m1": {MEMBER_LIST: lists}}))
+
+    assert finding.summary == "m9 was removed from the cluster, probably to be replaced"

@@ -168,9 +168,8 @@ def member_removed_running(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             logs.writer_subject(window, removed),
             severity,
-            f"{_removed_member_name(window, removed)} was removed from the cluster"
-            f" {elapsed_seconds:.0f} s ago, but still"
-            " restarts",
+            f"{_removed_member_name(window, removed)} was removed from the cluster,"
+            f" but has kept restarting for {elapsed_seconds:.0f} s",
             (evidence,),
             confidence=0.95,
         )

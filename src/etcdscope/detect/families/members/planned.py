@@ -146,8 +146,8 @@ def membership_changing(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             CLUSTER,
             Severity.INFO,
-            f"{label} was removed from the cluster {window.now - removed_at:.0f} s ago,"
-            " probably to be replaced",
+            # No list tells when: it was between two polls, or while the agent did not run.
+            f"{label} was removed from the cluster, probably to be replaced",
             (window.evidence("", MEMBER_LIST, label, says="no longer listed"),),
         )
         return
