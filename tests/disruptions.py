@@ -15,6 +15,10 @@ def gap(began, until):
     return stop(began, until, harm=Harm.UNOBSERVED, witness=Witness.AGENT)
 
 
+def hidden(began, until, member):
+    return replace(gap(began, until), affected=member, reason="unreachable")
+
+
 def slow(began, until, affected=CLUSTER, **changes):
     return stop(began, until, affected, harm=Harm.SLOW, requests=Requests.WRITES, **changes)
 

@@ -1,7 +1,7 @@
 """The figures and the sentences that follow from a service record."""
 
 import pytest
-from tests.disruptions import errors, gap, lost, slow, stop
+from tests.disruptions import errors, gap, hidden, lost, slow, stop
 
 from etcdscope.model.disruption import KUBERNETES_API, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import Subject
@@ -77,6 +77,9 @@ def test_of_joined_records_only_the_newest_knows_what_goes_on():
             [stop(4, 20), stop(0, 20, M1), stop(2, 20, M2)],
             "etcd could not save changes for 16 s. m1 served no request for 20 s.",
         ),
+        ([hidden(0, 30, M1), stop(30, 50, M1)], "m1 served no request for at least 20 s."),
+        ([hidden(0, 30, M2), stop(30, 50, M1)], "m1 served no request for 20 s."),
+        ([hidden(0, 20, M1), stop(30, 50, M1)], "m1 served no request for 20 s."),
         ([stop(0, 20), stop(0, 21, M1)], "etcd could not save changes for 20 s."),
         (
             [stop(0, 20, CP1, ongoing=True)],

@@ -9,7 +9,7 @@ from etcdscope.diagnose.risks import Redundancy
 from etcdscope.diagnose.titles.wording import is_about_service, with_present_effect
 from etcdscope.model.disruption import Disruption, Harm, ServiceRecord
 from etcdscope.model.finding import CLUSTER, Severity
-from etcdscope.model.impact import separate_outages
+from etcdscope.model.impact import hidden_starts, separate_outages
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import follows_an_outage
 from etcdscope.model.records import replace
@@ -60,9 +60,9 @@ def with_impact(
     foreign = _of_other_faults(incident, during)
     # An agent that was restarted during an outage has no list of the members.
     sees_etcd = bool(redundancy.voters) or any(one.affected.kind == "member" for one in during)
-    disruptions = tuple(
-        one for one in during if one not in foreign and _is_worth_keeping(one, sees_etcd=sees_etcd)
-    )
+    own = [one for one in during if one not in foreign]
+    gaps = hidden_starts(own)
+    disruptions = tuple(d for d in own if d in gaps or _is_worth_keeping(d, sees_etcd=sees_etcd))
     incident = replace(
         incident,
         disruptions=disruptions,

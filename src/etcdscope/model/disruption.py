@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.finding import CLUSTER, Subject
+from etcdscope.model.status import Condition
 from etcdscope.model.records import replace
 
 # All API servers together.
@@ -122,6 +123,11 @@ class Disruption(Struct, frozen=True, omit_defaults=True):
     @property
     def fails_most(self) -> bool:
         return self.harm is Harm.FAILING or (self.harm is Harm.PARTLY_FAILING and self.share > MOST)
+
+    @property
+    def hides_a_member(self) -> bool:
+        """Return whether it may have served unseen. Other gaps only await a diagnosis."""
+        return self.harm is Harm.UNOBSERVED and self.reason == Condition.UNREACHABLE
 
     @property
     def ended_a_controller(self) -> bool:

@@ -62,6 +62,20 @@ def unobserved(disruptions: Iterable[Disruption]) -> Total:
     return Total.of(d for d in disruptions if d.harm is Harm.UNOBSERVED and d.affected == CLUSTER)
 
 
+def hidden_starts(disruptions: Sequence[Disruption]) -> list[Disruption]:
+    """Return the gaps after which a member was found failing. It may have failed in them."""
+    stops = [one for one in disruptions if one.blocks_writes]
+    return [
+        gap
+        for gap in disruptions
+        if gap.hides_a_member
+        and any(
+            one.affected == gap.affected and abs(one.began - gap.until) <= HANDOVER_SECONDS
+            for one in stops
+        )
+    ]
+
+
 def separate_outages(disruptions: Sequence[Disruption]) -> list[Interval]:
     """Return the outages. One that was there before and after a gap in the record counts once."""
     periods = outages(disruptions).periods

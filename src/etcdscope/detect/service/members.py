@@ -5,7 +5,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from etcdscope.detect.facts.liveness import PortState
+from etcdscope.detect.facts.liveness import PortState, host_is_silent, others_responding
 from etcdscope.detect.facts.sources import fails_handshake
 from etcdscope.detect.facts.total_silence import UNREACHABLE_AFTER_SECONDS, silent_from_the_start
 from etcdscope.detect.status.cluster import outage_since
@@ -14,7 +14,7 @@ from etcdscope.detect.status.service import WAITING_SECONDS
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER, Subject
-from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.reading import TLS_FAILURES, Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ALARMS,
@@ -26,7 +26,7 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     REVISION,
 )
-from etcdscope.model.source import SourceName
+from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
@@ -136,8 +136,27 @@ def _by_status(window: Window, member: str, record: ServiceRecord) -> Disruption
         return made(Requests.ALL, harm, Witness.STATUS, began, window.now, reason=reason)
     if one.service is not Service.UNKNOWN:
         return None
-    undecided = _still_undecided(window, record, affected)
-    return undecided or made(Requests.ALL, Harm.UNOBSERVED, Witness.AGENT, window.now, window.now)
+    if undecided := _still_undecided(window, record, affected):
+        return undecided
+    reason = Condition.UNREACHABLE.value if _may_serve_unseen(window, member) else ""
+    return made(Requests.ALL, Harm.UNOBSERVED, Witness.AGENT, window.now, window.now, reason=reason)
+
+
+def _may_serve_unseen(window: Window, member: str) -> bool:
+    """Return whether its silence may be the fault of the way to it, and so proves no failure."""
+    one, polls = status(window, member), window.targets_of(member)
+    sources = (SourceName.PROBE,) if one.responds else FAST_POLL_SOURCES
+    latest = max((polls[s] for s in sources if s in polls), key=lambda p: p.at, default=None)
+    if one.condition is Condition.UNREACHABLE or (latest and latest.failure in TLS_FAILURES):
+        return True
+    if one.responds or not (window.through_prometheus or host_is_silent(window, member)):
+        return False
+    # Only its peers can tell a dead host from one that the polls do not reach.
+    return not any(
+        source in (SourceName.METRICS, SourceName.RAFTVARS) and poll.failure is None
+        for peer in others_responding(window, member)
+        for source, poll in window.targets_of(peer).items()
+    )
 
 
 def _last_completion(window: Window, member: str) -> float:

@@ -133,23 +133,18 @@ class _Draft:
             or ((one.affected, one.witness) == (CLUSTER, Witness.AGENT) and not is_of_lease)
             # The reads that timed out while a member served none were not slow.
             or (one.affected == sign.affected and one.blocks_writes and sign.harm is Harm.SLOW)
-            or (one.affected == sign.affected and self._was_long_unobserved(one))
+            or (one.affected == sign.affected and one.hides_a_member)
         )
         began = max(sign.began, self.record.began, *earlier)
         return replace(sign, began=began, until=max(sign.until, began))
 
-    def _was_long_unobserved(self, one: Disruption) -> bool:
-        """A diagnosis takes less time, so the member may have served after its last response."""
-        is_long = one.seconds > MAX_GAP_SECONDS + 3 * self._window.interval
-        return one.affected.kind == "member" and one.harm is Harm.UNOBSERVED and is_long
-
     def _end_of(self, one: Disruption, successor: Disruption | None) -> float:
         """Return when it ended, which may have been before this evaluation or after the last."""
+        if one.harm is Harm.UNOBSERVED:
+            return self._window.now
         # Counted failures keep their share, although the successor's run reaches back over them.
         if successor and one.witness is not Witness.COUNTERS:
             return max(min(one.until, successor.began), one.began)
-        if one.harm is Harm.UNOBSERVED:
-            return self._window.now
         if not one.blocks_writes or one.witness not in _DERIVED:
             return one.until
         if one.affected.kind == "member":
@@ -214,6 +209,8 @@ def _continues(one: Disruption, sign: Disruption) -> bool:
     if one.blocks_writes and sign.blocks_writes:
         restarts = one.witness in _DERIVED and sign.began > one.began + _NEW_STALL_SECONDS
         return not restarts
+    if one.hides_a_member != sign.hides_a_member:
+        return False
     return one.harm is sign.harm or (one.harm, sign.harm) == (Harm.STALLED, Harm.FAILING)
 
 

@@ -7,7 +7,7 @@ from typing import Final
 from etcdscope.model.disruption import Disruption, Harm, merge
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Severity
-from etcdscope.model.impact import harmful, separate_outages, unobserved
+from etcdscope.model.impact import harmful, hidden_starts, separate_outages, unobserved
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
@@ -32,7 +32,7 @@ def over_after(incident: Incident, now: float) -> str:
     began = began_at(incident)
     may_be_older = any(
         gap.seconds >= ALIKE_SECONDS and gap.began < began <= gap.until + ALIKE_SECONDS
-        for gap in unobserved(incident.disruptions).parts
+        for gap in (*unobserved(incident.disruptions).parts, *hidden_starts(incident.disruptions))
     )
     return "at least " * may_be_older + elapsed(lasted(incident, now))
 

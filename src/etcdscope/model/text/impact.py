@@ -10,6 +10,7 @@ from etcdscope.model.finding import CLUSTER
 from etcdscope.model.impact import (
     Total,
     harmful,
+    hidden_starts,
     of_the_service,
     outages,
     separate_outages,
@@ -122,11 +123,13 @@ def past_effect(disruptions: Sequence[Disruption]) -> Clause | None:
 
 def _outage_length(total: Total, disruptions: Sequence[Disruption]) -> str:
     """An outage may have gone on during a gap in the record that adjoins it."""
+    parts = {one.affected for one in total.parts}
+    own_gaps = (gap for gap in hidden_starts(disruptions) if gap.affected in parts)
     may_be_longer = any(
         gap.seconds >= ALIKE_SECONDS
         and gap.began - ALIKE_SECONDS <= end
         and gap.until + ALIKE_SECONDS >= begin
-        for gap in unobserved(disruptions).parts
+        for gap in (*unobserved(disruptions).parts, *own_gaps)
         for begin, end in total.periods
     )
     return "at least " * may_be_longer + length(total.seconds)
