@@ -12,8 +12,8 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.finding import CLUSTER, Subject
-from etcdscope.model.status import Condition
 from etcdscope.model.records import replace
+from etcdscope.model.status import Condition
 
 # All API servers together.
 KUBERNETES_API: Final = Subject("kubernetes")
