@@ -45,6 +45,7 @@ class LinkSign(Enum):
     MESSAGES_MISSING = "{receiver} receives none of the messages that {sender} sends"
     NOTHING_ARRIVES = "{receiver} receives nothing from {sender}, not even keepalives"
     KEEPALIVES_MISSING = "{receiver} receives no keepalives from {sender}"
+    PRESUMED = "{sender} has lost its quorum, and no scrape shows that it still reaches {receiver}"
     GIVEN_UP = "{receiver} and {sender} call each other inactive"
     NONE = "nothing shows whether {sender} reaches {receiver}"
 
@@ -160,10 +161,16 @@ class LinkStatuses(Struct, frozen=True):
         """Return the directions from and to a member."""
         return [one for direction, one in self.directions.items() if member in direction]
 
+    def is_presumed_cut_off(self, member: str) -> bool:
+        """Return whether a link of the member that counts as silent may still work."""
+        own = (one for (sender, _), one in self.directions.items() if sender == member)
+        return any(one.sign is LinkSign.PRESUMED for one in own)
+
     def hears_nobody(self, member: str) -> bool:
         """Return whether not even keepalives reach a member from any peer that responds."""
         signs = {one.sign for (_, to), one in self.directions.items() if to == member}
-        return bool(signs) and signs <= {LinkSign.NOTHING_ARRIVES, LinkSign.KEEPALIVES_MISSING}
+        is_silent = signs <= {LinkSign.NOTHING_ARRIVES, LinkSign.KEEPALIVES_MISSING}
+        return bool(signs) and is_silent and not self.is_presumed_cut_off(member)
 
     def is_missed_by_all(self, member: str) -> bool:
         """Return whether each peer misses its messages, or the keepalives of somebody."""

@@ -35,6 +35,7 @@ _SILENT: Final = frozenset(
         LinkSign.MESSAGES_MISSING,
         LinkSign.NOTHING_ARRIVES,
         LinkSign.KEEPALIVES_MISSING,
+        LinkSign.PRESUMED,
         LinkSign.GIVEN_UP,
     }
 )
@@ -111,6 +112,7 @@ class Circumstances(Struct, frozen=True, kw_only=True):
     ``changed_at``: when a member last went or returned, or a cut was repaired. Earlier keepalives
     prove nothing now.
     ``overdue``: the directions that Raft shows to be silent, and since when.
+    ``presumed``: those of them that may still work, since Raft shows only that most are silent.
     ``was_silent``: those that were silent before. Only a Raft message ends that, if one is due.
     ``was_cut``: those that are blamed, or whose streams may reconnect one by one after a fault.
     ``port_blocked``: the member whose peer port seemed to be blocked before.
@@ -119,6 +121,7 @@ class Circumstances(Struct, frozen=True, kw_only=True):
 
     changed_at: float = -inf
     overdue: Mapping[Direction, float] = {}
+    presumed: frozenset[Direction] = frozenset()
     was_silent: frozenset[Direction] = frozenset()
     was_cut: frozenset[Direction] = frozenset()
     port_blocked: str = ""
@@ -153,9 +156,9 @@ def sample(
         count = heard.get(receiver, Heard(0, peers, since))
         others = peers - sum(to == receiver for _, to in missing)
         if (sender, receiver) in known.was_silent or count.at_least < peers:
-            sign = (
-                LinkSign.NOTHING_ARRIVES if count.at_most <= others else LinkSign.MESSAGES_MISSING
-            )
+            is_presumed = (sender, receiver) in known.presumed
+            weaker = LinkSign.PRESUMED if is_presumed else LinkSign.MESSAGES_MISSING
+            sign = LinkSign.NOTHING_ARRIVES if count.at_most <= others else weaker
             found[sender, receiver] = LinkSample(sign, since)
     # A member whose own count is open may be the one that the others miss.
     uncertain = {m for m in scrapes if m not in heard or heard[m].at_least < heard[m].at_most}

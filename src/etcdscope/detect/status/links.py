@@ -24,7 +24,7 @@ from etcdscope.detect.facts.leader import (
 )
 from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS
 from etcdscope.detect.facts.peer_traffic import scraped_at, scrapes_of
-from etcdscope.detect.facts.reachability import not_following
+from etcdscope.detect.facts.reachability import NotFollowing, not_following
 from etcdscope.detect.status.blame import blame
 from etcdscope.detect.status.certainty import certain_cuts
 from etcdscope.detect.status.delays import delays, is_unsteady, lossy_links
@@ -104,6 +104,7 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
     known = Circumstances(
         changed_at=max([changed_at, *repairs]),
         overdue=dict(_overdue(window, messages)),
+        presumed=frozenset(_presumed(window, messages)),
         was_silent=frozenset(d for d, one in before.directions.items() if one.is_silent),
         was_cut=frozenset(_cut_or_reconnecting(before)),
         port_blocked=before.port_suspected[0],
@@ -201,8 +202,7 @@ def _overdue(
             yield (leader_id, voter.id), since
         # Of three members, a leader that has lost its quorum has lost both links.
         lost_both = len(window.voters) == 3 and was_recently_leader(window, voter.id)
-        # Of more, it has lost most. A late agent's next scrape still has its last heartbeats.
-        lost_both |= may_poll_less(window) and was_recently_leader(window, voter.id, loss.seconds)
+        lost_both |= _led_between_rare_scrapes(window, voter.id, loss)
         for peer in loss.agreeing:
             if (requests := messages.get((voter.id, peer))) is None:
                 continue
@@ -214,6 +214,25 @@ def _overdue(
             asks = lost_both or window.string(voter.id, RAFT_STATE) not in ("leader", "follower")
             if asks and is_due and heard_at < loss.since:
                 yield (voter.id, peer), since
+
+
+def _led_between_rare_scrapes(window: Window, member: str, loss: NotFollowing) -> bool:
+    """A late agent's next scrape still has the last heartbeats of a deposed leader."""
+    return may_poll_less(window) and was_recently_leader(window, member, loss.seconds)
+
+
+def _presumed(window: Window, messages: Mapping[Direction, Flow]) -> Iterator[Direction]:
+    """Yield a deposed leader's directions on which no scrape has yet missed its vote requests.
+
+    Among more than three voters, it has lost most of its links, and may have kept any of them.
+    """
+    leader_id = leader(window)
+    for (sender, receiver), one in messages.items() if leader_id and window.quorum > 2 else ():
+        loss = not_following(window, sender, leader_id)
+        if loss is None or not _led_between_rare_scrapes(window, sender, loss):
+            continue
+        if one.heard_by == one.at or one.at <= loss.first_seen_at + IN_FLIGHT_SECONDS:
+            yield sender, receiver
 
 
 def _repaired_unscraped(

@@ -45,7 +45,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step
-from etcdscope.model.links import DirectionStatus, LinkState, both_ways, link_of
+from etcdscope.model.links import DirectionStatus, LinkSign, LinkState, both_ways, link_of
 from etcdscope.model.signal import LEADER, PEER_RECEIVED_BYTES, RAFT_LEAD, RAFT_STATE
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Indication
@@ -103,7 +103,8 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
         yield _isolation_finding(window, member, leader_id, loss.agreeing, tuple(isolated))
     for voter in (voter.id for voter in window.voters if voter.id not in isolated):
         is_isolated = status(window, voter).is_observed(Condition.ISOLATED)
-        if voter in links.blame.cut_off and _silent_seconds(window, voter) >= MIN_CUT_SECONDS:
+        is_cut_off = voter in links.blame.cut_off and not links.is_presumed_cut_off(voter)
+        if is_cut_off and _silent_seconds(window, voter) >= MIN_CUT_SECONDS:
             yield _cut_off_finding(window, voter)
         elif leader_id and is_isolated and (others := quorum_excluding(window, voter)):
             yield _leaderless_finding(window, voter, leader_id, others)
@@ -230,10 +231,11 @@ def _isolation_finding(
     isolated: tuple[str, ...],
 ) -> Finding:
     name, followers = window.label(member), [m for m in peers if m != leader_id]
-    lost = [peer for peer in peers if network(window).direction(member, peer).is_silent]
+    sent = {peer: network(window).direction(member, peer) for peer in peers}
+    lost = [p for p, one in sent.items() if one.is_silent and one.sign is not LinkSign.PRESUMED]
     followers_text = f"{window.labels(followers)} follow{'s' if len(followers) == 1 else ''}"
     state = window.string(member, RAFT_STATE) or ""
-    is_proven = bool({*lost} & {*followers})
+    is_proven = bool(followers) and {*lost} >= {*followers}
     extent = "" if is_proven else ", or at least from the leader"
     if not is_proven or _may_be_a_stall(window, member):
         extent += ", or most packets are lost"
