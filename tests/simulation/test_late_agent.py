@@ -69,16 +69,16 @@ def test_a_silence_is_dated_from_the_first_request_without_a_response(events, fr
 
 
 @pytest.mark.parametrize(
-    ("fault", "is_proven"),
+    ("fault", "end", "is_proven"),
     [
-        pytest.param("m1-m2 cut  m1-m3 cut  m1-m4 cut", False, id="it still reaches m5"),
-        pytest.param("m1 isolated", True, id="it reaches nobody"),
+        pytest.param("m1-m2 cut  m1-m3 cut  m1-m4 cut", 160, False, id="it still reaches m5"),
+        pytest.param("m1 isolated", 75, True, id="it reaches nobody"),
     ],
 )
-def test_a_deposed_leader_has_lost_all_peers_only_once_a_scrape_shows_it(fault, is_proven):
+def test_a_deposed_leader_has_lost_all_peers_only_once_a_scrape_shows_it(fault, end, is_proven):
     cluster = "cluster m1 m2 m3 m4 m5 seed=7094 leader=m1 writes=50/s phase=1.32s"
 
-    run = run_scenario(parse(f"{cluster}\n2.8s lag=700ms\n28.6s {fault}\n75s end"))
+    run = run_scenario(parse(f"{cluster}\n2.8s lag=700ms\n28.6s {fault}\n{end}s end"))
 
     said = [one.verdict.sentence for one in run.shown if "cut off" in one.verdict.sentence]
     assert "or at least from the leader" in said[0]

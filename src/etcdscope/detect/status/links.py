@@ -116,6 +116,8 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
     unseen = {**_still_silent(before, samples, window.now), **given_up(scrapes, samples)}
     measured = samples.measured(() if _only_reconnects(before, samples, unseen) else unseen)
     found = blame(measured) if samples.are_current else before.blame
+    if found.cut_off - before.blame.cut_off and _is_between_rare_scrapes(window, scrapes):
+        found = before.blame
     evidence = {**_blamed(found, samples, window.now), **unseen, **samples.by_direction}
     stalled = (d for d, one in evidence.items() if one.sign is LinkSign.ONE_STREAM_STALLS)
     losses = dict(replication_losses(window, messages))
@@ -146,6 +148,12 @@ def _advanced(window: Window, inputs: tuple[object, ...]) -> LinkStatuses:
         | {link: (_lossy_since(window, link), window.now) for link in (*lossy, *losses)},
         delays=dict(link_delays(window, lossy)),
     )
+
+
+def _is_between_rare_scrapes(window: Window, scrapes: Mapping[str, Scrapes]) -> bool:
+    """Silent directions are then remembered and working ones are not, which mimics an isolation."""
+    stale = (m for m, own in scrapes.items() if not own and status(window, m).responds)
+    return may_poll_less(window) and any(scrapes_of(window, member) for member in stale)
 
 
 def _lossy_since(window: Window, link: Link) -> float:
