@@ -78,7 +78,10 @@ _PATTERNS: Final = (
     ),
     (
         Topic.NO_WRITE,
-        rf"{_WHO} {_HAS}(?:served no request|completed no write|did not serve clients) for {_LEN}",
+        (
+            rf"{_WHO} {_HAS}(?:served no request|completed no write|did not serve clients)"
+            rf" for (?:at least )?{_LEN}"
+        ),
     ),
     (
         Topic.SHARE,

@@ -161,3 +161,9 @@ def test_only_an_outage_or_the_end_of_a_controller_is_worth_a_title_afterwards(r
     found = past_effect(record)
 
     assert (found and found.present) == effect
+
+
+def test_the_agent_was_running_while_only_one_member_was_out_of_its_sight():
+    record = ServiceRecord(((0, 100),), (hidden(10, 30, M1), gap(50, 60)))
+
+    assert record.absences == [(50, 60)]

@@ -188,7 +188,8 @@ class ServiceRecord(Struct, frozen=True, omit_defaults=True):
     @property
     def absences(self) -> list[Interval]:
         """Return the times after the start of the record in which the agent did not run."""
-        noted = (d for d in self.disruptions if d.witness is Witness.AGENT and d.is_notable)
+        gaps = (one for one in self.disruptions if one.witness is Witness.AGENT)
+        noted = (one for one in gaps if one.affected == CLUSTER and one.is_notable)
         between = ((before[1], after[0]) for before, after in pairwise(self.spans))
         return united((*((one.began, one.until) for one in noted), *between))
 
