@@ -1,4 +1,4 @@
-"""Records what a release writes while a real cluster fails; see CONTRIBUTING.md.
+"""Records what a release writes while a real cluster fails; see docs/contributing/recipes.md.
 
 Usage: python -m tests.releases.record NAME
 """

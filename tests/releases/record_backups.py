@@ -1,4 +1,4 @@
-"""Records the backups that a release saves from a real etcd; see CONTRIBUTING.md.
+"""Records the backups that a release saves from a real etcd; see docs/contributing/recipes.md.
 
 Usage: python -m tests.releases.record_backups NAME PATH_OF_ITS_ETCDSCOPE
 """

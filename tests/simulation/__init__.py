@@ -1,1 +1,1 @@
-"""Runs the whole agent against a simulated cluster. CONTRIBUTING.md explains how to use it."""
+"""Runs the whole agent against a simulated cluster; see docs/contributing/writing-tests.md."""
