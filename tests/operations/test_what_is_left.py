@@ -13,7 +13,6 @@ from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix
 from etcdscope.runbooks.skipped import skipped_actions
 from etcdscope.surfaces.operation.objects import operation_object
 from etcdscope.surfaces.operation.text import result_lines
-from etcdscope.surfaces.spans import unstyled
 
 FIX = partial(plan_fix, causes={QUOTA_EXHAUSTED})
 DOWNTIME = SpacePolicy(waived=frozenset({Precondition.QUORUM_KEEPS_SERVING}))
@@ -43,7 +42,7 @@ def result_with_a_skipped_leader(**left):
 def test_each_skipped_step_is_named_with_its_reason():
     result = result_with_a_skipped_leader()
 
-    move, defragment, _ = map(unstyled, result_lines(result, None))
+    move, defragment, _ = map(str, result_lines(result, None))
 
     assert move == "Skipped: Move leadership to m2. The leader was not defragmented."
     assert defragment.startswith("Skipped: Defragment m1. It would stop the writes")

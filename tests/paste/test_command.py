@@ -170,7 +170,7 @@ def test_an_answer_does_without_what_is_slow_to_load(text: str) -> None:
     argv = [sys.executable, "-X", "importtime", "-m", "etcdscope", "explain", text]
     run = subprocess.run(argv, capture_output=True, text=True, check=True, timeout=60)
 
-    assert not re.findall(r"rich\.text|cyclopts|detect\.catalog", run.stderr)
+    assert not re.findall(r"cyclopts|detect\.catalog", run.stderr)
 
 
 @pytest.mark.parametrize("ending", ["\r", "\r\n"])

@@ -8,9 +8,7 @@ from rich.text import Text
 from etcdscope.model.text.printable import MAX_LINE_CHARS
 from etcdscope.surfaces import symbols
 from etcdscope.surfaces.console import Colour, open_console, print_lines, width_of
-from etcdscope.surfaces.lines import fold, harmless, line
-from etcdscope.surfaces.plain import is_plain, print_plain
-from etcdscope.surfaces.spans import with_escapes, wrapped
+from etcdscope.surfaces.lines import fold, line
 
 LINE = Text.assemble(("✓ ", "bold green"), "m1 waits 412 ms · ♛ leader … ● ■ ▲ ◆ ★ ✚ ⬟ ▁█ − 水")
 
@@ -52,33 +50,10 @@ def test_a_pipe_has_no_width_and_no_colour(monkeypatch: pytest.MonkeyPatch) -> N
     assert console.file.getvalue() == "long " * 60 + "\n"  # type: ignore[attr-defined]
 
 
-@pytest.mark.parametrize("encoding", ["ascii", "utf-8"])
-def test_a_pipe_gets_the_same_without_a_console(encoding: str) -> None:
-    lines = [LINE, Text(), Text("long " * 60 + "\x1b[2J\ta\nb", style="red")]
-    with_console, without = (TextIOWrapper(BytesIO(), encoding) for _ in range(2))
+def test_a_control_character_is_shown_and_not_dropped() -> None:
+    (shown,) = fold([line("  ", "a\rb", ("\x07c", "bold"))], None)
 
-    print_lines(open_console(with_console, "never"), lines)
-    print_plain(without, (harmless(one).plain for one in lines))
-
-    assert without.buffer.getvalue() == with_console.buffer.getvalue()
-
-
-@pytest.mark.parametrize("width", [None, 5, 23, 40, 61])
-def test_spans_look_as_rich_prints_them(width: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("TERM", "xterm")
-    monkeypatch.delenv("NO_COLOR", raising=False)
-    body = (("水 is wide. " * 5, "bold"), (" a\x1b[2J\tb", "dim"), (" c", ""), ("d" * 50, "cyan"))
-    stream = StringIO()
-
-    print_lines(open_console(stream, "always"), fold([line("  1. ", *body)], width))
-
-    ours = wrapped([("  1. ", ""), *body], width)
-    assert list(map(with_escapes, ours)) == stream.getvalue().splitlines()
-
-
-def test_a_pipe_is_plain_unless_colour_is_forced() -> None:
-    assert is_plain(StringIO(), {})
-    assert not is_plain(StringIO(), {"FORCE_COLOR": "1"})
+    assert shown.plain == "  a␍b␇c"
 
 
 def test_colour_may_be_asked_for_and_refused(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,6 @@ import re
 
 import msgspec
 import pytest
-from rich.text import Text
 from tests.sources import recorded
 from tests.surfaces.conftest import Shows
 
@@ -35,7 +34,7 @@ def test_a_page_of_a_cause(shows: Shows) -> None:
         explained_by=("quorum-lost",),
     )
 
-    shows("explain-member-frozen-80", [Text.assemble(*one) for one in page(made_up, 80)])
+    shows("explain-member-frozen-80", page(made_up, 80))
 
 
 def test_a_page_of_an_error(shows: Shows) -> None:
@@ -51,7 +50,7 @@ def test_a_page_of_an_error(shows: Shows) -> None:
         causes=("quota-exhausted", "db-fragmented"),
     )
 
-    shows("explain-error-80", [Text.assemble(*one) for one in page(made_up, 80)])
+    shows("explain-error-80", page(made_up, 80))
 
 
 # --- causes, signals, words ----------------------------------------------------------------------

@@ -130,8 +130,8 @@ async def explain(
     if found is None:
         return paged("etcdscope does not know this. Similar names:", alike(text[:200]) or ["none"])
     render = page if verbose else short_page
-    spans = render(msgspec.convert(found, ManualPage, from_attributes=True))
-    heading, *lines = ("".join(words for words, _ in line).strip() for line in spans)
+    rendered = render(msgspec.convert(found, ManualPage, from_attributes=True))
+    heading, *lines = (line.plain.strip() for line in rendered)
     return paged(heading, filter(None, lines), offset)
 
 

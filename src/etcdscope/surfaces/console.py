@@ -1,21 +1,25 @@
 """Standard output: width, colours and encoding."""
 
+import codecs
 import logging
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from io import TextIOWrapper
 from typing import IO, Literal
 
 from rich.console import Console
+from rich.segment import Segments
 from rich.text import Text
 
 from etcdscope.surfaces.lines import harmless
-from etcdscope.surfaces.plain import fall_back_to_ascii
+from etcdscope.surfaces.symbols import ASCII
 
 Colour = Literal["auto", "always", "never"]
 # More log records than fit on any screen.
 HELD = 100
+_ERRORS = "etcdscope-ascii"
 
 
 class _Console(Console):
@@ -30,7 +34,9 @@ def open_console(stream: IO[str] | None = None, colour: Colour = "auto") -> Cons
     ``auto``: colours on terminals, subject to ``NO_COLOR``, ``FORCE_COLOR`` and ``TERM``.
     """
     stream = stream or sys.stdout
-    fall_back_to_ascii(stream)
+    codecs.register_error(_ERRORS, _plainer)
+    if isinstance(stream, TextIOWrapper):
+        stream.reconfigure(errors=_ERRORS)
     return _Console(
         file=stream,
         force_terminal=True if colour == "always" else None,
@@ -42,16 +48,22 @@ def open_console(stream: IO[str] | None = None, colour: Colour = "auto") -> Cons
     )
 
 
+def _plainer(error: UnicodeError) -> tuple[str, int]:
+    if not isinstance(error, UnicodeEncodeError):
+        raise error
+    missing = error.object[error.start : error.end]
+    return "".join(ASCII.get(sign, "?") for sign in missing), error.end
+
+
 def width_of(console: Console) -> int | None:
     """Return the width of the terminal, None for pipes and files."""
     return console.width if console.is_terminal else None
 
 
 def print_lines(console: Console, lines: Iterable[Text]) -> None:
-    """Print the lines, with control characters escaped."""
-    for line in lines:
-        console.print(harmless(line), soft_wrap=True)
-    console.file.flush()
+    """Print the lines as they are wrapped already, with control characters escaped."""
+    text = Text().join(part for line in lines for part in (harmless(line), Text("\n")))
+    console.print(Segments(text.render(console)), crop=False)
 
 
 @contextmanager

@@ -8,12 +8,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 
 from msgspec import Struct, field
+from rich.cells import cell_len
 from rich.text import Text
 
 from etcdscope.model.incident import Step
 from etcdscope.model.runbook import labelled_steps
 from etcdscope.model.text.printable import MAX_LINE_CHARS, replace_unprintable
-from etcdscope.surfaces.spans import NARROWEST, wrap_points
+
+# The minimum width of wrapped text.
+NARROWEST = 16
 
 
 class WrappedLine(Struct, frozen=True):
@@ -29,7 +32,14 @@ EMPTY = WrappedLine()
 
 def line(head: str, *body: str | Text | tuple[str, str], whole: bool = False) -> WrappedLine:
     """Return a line. Each part of the body is plain or styled text, or (text, style)."""
-    return WrappedLine(Text(head), Text.assemble(*body), whole)
+    return WrappedLine(Text(head), Text.assemble(*map(_escaped, body)), whole)
+
+
+def _escaped(part: str | Text | tuple[str, str]) -> str | Text | tuple[str, str]:
+    """rich drops some control characters, so that two different keys would look the same."""
+    if isinstance(part, tuple):
+        return replace_unprintable(part[0]), part[1]
+    return replace_unprintable(part) if isinstance(part, str) else part
 
 
 def indented(lines: Iterable[WrappedLine], by: int) -> list[WrappedLine]:
@@ -83,7 +93,17 @@ def _folded(one: WrappedLine, width: int | None) -> Iterator[Text]:
 
 
 def _broken(body: Text, room: int) -> Sequence[Text]:
-    return [_stripped(body[a:b]) for a, b in pairwise(wrap_points(body.plain, room))]
+    return [_stripped(body[a:b]) for a, b in pairwise(_wrap_points(body.plain, room))]
+
+
+def _wrap_points(text: str, room: int) -> list[int]:
+    """Return where each line begins if the text is wrapped at spaces, and where the last ends."""
+    cuts, last = [0], 0
+    for space in [*(i for i, sign in enumerate(text) if sign == " "), len(text)]:
+        if cell_len(text[cuts[-1] : space]) > room and last > cuts[-1]:
+            cuts.append(last + 1)
+        last = space
+    return [*cuts, len(text)]
 
 
 def _stripped(part: Text) -> Text:

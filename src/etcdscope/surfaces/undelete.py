@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import asdict
+from rich.text import Text
 
 from etcdscope.model.commands.undelete import (
     DeletionCandidate,
@@ -76,14 +77,14 @@ def candidate_lines(result: UndeleteResult, width: int | None) -> Lines:
         mark = " (the last large one)" if one.suggested else ""
         line = f"--from-revision {one.from_revision}: {keys}{when}, first {one.first_key}{mark}"
         yield from paragraph(line, None, indent="  ")
-    yield []
+    yield Text()
 
 
 def next_step_lines(steps: Sequence[Step], width: int | None) -> Lines:
     if steps:
         yield from paragraph("Left to do", width, "bold")
         yield from step_lines(steps, width)
-        yield []
+        yield Text()
 
 
 class MissingKeyObject(Struct, frozen=True, omit_defaults=True, gc=False):

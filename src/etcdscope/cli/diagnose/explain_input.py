@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from etcdscope.cli import MISUSED, report
-from etcdscope.cli.terminal.output import Colour, write, write_spans
+from etcdscope.cli.terminal.output import Colour, write
 from etcdscope.cli.terminal.read_progress import with_progress
 from etcdscope.etcd.logs.files import chunks, first_timestamp, is_bundle
 from etcdscope.model.text.printable import json_text
@@ -99,7 +99,7 @@ def answer(found: ExplainArguments) -> int:
         _write_json(shown.object())
     else:
         render = page if found.verbose else short_page
-        write_spans(lambda width: render(shown, width), found.colour)
+        write(lambda width: render(shown, width), found.colour)
     return NOT_UNDERSTOOD if shown.name == "not-understood" else EXPLAINED
 
 

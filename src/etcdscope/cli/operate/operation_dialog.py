@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 
 from etcdscope.cli.terminal.confirmation import confirmed
-from etcdscope.cli.terminal.output import Colour, write_spans
+from etcdscope.cli.terminal.output import Colour, write
 from etcdscope.cli.terminal.progress_bar import bar
 from etcdscope.model.commands.operation import CompletedAction, OperationResult
 from etcdscope.model.plan import Action, ClusterState, SaveSnapshot
@@ -13,7 +13,6 @@ from etcdscope.model.text.formatting import duration
 from etcdscope.runbooks.caveats import write_outage
 from etcdscope.runtime.threads import in_thread
 from etcdscope.surfaces.operation.text import Lines, paragraph, plan_lines, title
-from etcdscope.surfaces.spans import unstyled
 
 
 class TerminalDialog:
@@ -86,7 +85,6 @@ class TerminalDialog:
 
     def write(self, lines: Callable[[int | None], Lines]) -> None:
         if self._json:
-            sys.stderr.writelines(f"{unstyled(line)}\n" for line in lines(None))
+            sys.stderr.writelines(f"{line.plain}\n" for line in lines(None))
         else:
-            write_spans(lines, self._colour)
-            sys.stdout.flush()
+            write(lines, self._colour)

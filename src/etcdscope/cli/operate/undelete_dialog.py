@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+from rich.text import Text
+
 from etcdscope.cli.operate.operation_dialog import TerminalDialog
 from etcdscope.cli.terminal.progress_bar import bar
 from etcdscope.model.commands.operation import OperationStatus
@@ -39,7 +41,7 @@ class KeyListDialog(TerminalDialog):
         yield from paragraph(f"The selected keys of revision {result.revision}:", width)
         yield from key_lines(result.keys, width, complete=complete, exported=self.exports)
         yield from other_key_lines(result, width, complete=complete)
-        yield []
+        yield Text()
 
     def progress(self, what: str, unit: str) -> AbstractContextManager[Callable[[int, int], None]]:
         return bar(what, unit)

@@ -1,8 +1,10 @@
 """A plan, its progress and its result as text."""
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Final
+
+from rich.text import Text
 
 from etcdscope.model.cluster import quorum
 from etcdscope.model.commands.operation import HistoryCopy, OperationResult, OperationStatus
@@ -31,9 +33,9 @@ from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import without_fix
 from etcdscope.runbooks.history_copy import SECRETS
 from etcdscope.runbooks.space import DELETE_OR_RAISE
-from etcdscope.surfaces.spans import Span, wrapped
+from etcdscope.surfaces.lines import WrappedLine, command_line, fold, line
 
-Lines = Iterator[list[Span]]
+Lines = Iterable[Text]
 LARGEST: Final = 5
 _TITLES: Final[dict[type, str]] = {
     Compact: "Compact the history",
@@ -101,16 +103,16 @@ def plan_lines(planned: OperationResult, width: int | None, *, commands: bool) -
     """``commands``: show how to do it by hand."""
     cluster, plan = planned.cluster, planned.plan
     for warning in plan.warnings:
-        yield from wrapped([("Warning: ", "bold"), (warning, "")], width)
+        yield from fold([WrappedLine(Text("Warning: ", "bold"), Text(warning))], width)
     leader = f" (leader {replace_unprintable(cluster.leader.label)})" if cluster.leader else ""
-    yield [(f"Plan for cluster {cluster.id}{leader}" if cluster.id else "Plan", "bold")]
+    yield Text(f"Plan for cluster {cluster.id}{leader}" if cluster.id else "Plan", "bold")
     described = (Step(describe(action)) for action in plan.actions)
     yield from step_lines(planned.runbook if commands else described, width)
     for note in plan.notes:
         yield from paragraph(note, width)
     if cluster.members:
         yield from paragraph(quorum_effect(cluster, plan), width)
-    yield []
+    yield Text()
 
 
 def result_lines(result: OperationResult, width: int | None) -> Lines:
@@ -120,7 +122,7 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
         head = f"Needs manual work ({incident.cause}): {incident.summary}"
         yield from paragraph(head, width, "bold")
         yield from step_lines(without_fix(incident.runbook), width)
-        yield []
+        yield Text()
     if result.keyspace:
         yield from _largest(result.keyspace, result.registry_command, width)
     if not result.plan.actions:
@@ -132,7 +134,7 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
     if result.status is OperationStatus.DONE and result.unresolved:
         head = "Partly done."
     rest = "".join(f" {text}" for text in (result.summary, tail) if text)
-    yield from wrapped([("", ""), (head, "bold"), (rest, "")], width)
+    yield from fold([line("", (head, "bold"), rest)], width)
 
 
 def snapshot_lines(copy: HistoryCopy, width: int | None) -> Lines:
@@ -143,28 +145,28 @@ def snapshot_lines(copy: HistoryCopy, width: int | None) -> Lines:
         " reads it, and with --from-revision brings back the keys of an earlier revision."
     )
     yield from paragraph(say, width)
-    yield [("  ", ""), (replace_unprintable(shlex.quote(copy.path)), "cyan")]
+    yield from fold([command_line("  ", shlex.quote(copy.path))], width)
 
 
 def paragraph(text: str, width: int | None, style: str = "", indent: str = "") -> Lines:
-    return wrapped([(indent, ""), (text, style)], width)
+    return fold([line(indent, (text, style))], width)
 
 
 def step_lines(steps: Iterable[Step], width: int | None) -> Lines:
     for label, step in labelled_steps(steps):
         yield from paragraph(step.say, width, indent=f"{label:>4} ")
         if step.run:
-            yield [("     ", ""), (replace_unprintable(step.run), "cyan")]
+            yield from fold([command_line("     ", step.run)], width)
 
 
 def _largest(keyspace: KeyspaceCount, command: str, width: int | None) -> Lines:
-    yield [("Largest prefixes", "bold")]
+    yield Text("Largest prefixes", "bold")
     for cell in keyspace.by_resource()[:LARGEST]:
         row = f"{cell.prefix} (keys: {count(cell.keys)})"
         yield from paragraph(row, width, indent=f"{size(cell.bytes):>10}  ")
-    yield [("Largest keys", "bold")]
+    yield Text("Largest keys", "bold")
     for key in keyspace.largest[:LARGEST]:
         yield from paragraph(key.key, width, indent=f"{size(key.value_bytes):>10}  ")
     yield from paragraph(f"{DELETE_OR_RAISE} This command shows more:", width)
-    yield [("  ", ""), (replace_unprintable(command), "cyan")]
-    yield []
+    yield from fold([command_line("  ", command)], width)
+    yield Text()

@@ -140,8 +140,7 @@ class ExplainScreen(TextScreen):
         found = explain(self.cause)
         if found is None:
             return plain(Text("   This cause has no documentation.", "dim"))
-        lines = page(found, min(self.width - 3, pages.READABLE))
-        return pages.lines_of([Text.assemble(*line) for line in lines])
+        return pages.lines_of(page(found, min(self.width - 3, pages.READABLE)))
 
 
 class RegistryScreen(Commands):
