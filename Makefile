@@ -50,7 +50,7 @@ install: ## install into PREFIX/libexec/etcdscope, and link the commands into PR
 	@home="$(PREFIX)/libexec/etcdscope"
 	$(MAKE) --no-print-directory --always-make VENV="$$home" "$$home/made-with"
 	pip=("$$home/bin/python" -m pip install --quiet --disable-pip-version-check --no-deps)
-	"$${pip[@]}" --require-hashes -r requirements-build.txt -r requirements.txt
+	"$${pip[@]}" --require-hashes -r requirements/build.txt -r requirements/runtime.txt
 	"$${pip[@]}" --no-build-isolation --no-index .
 	mkdir -p "$(PREFIX)/bin"
 	ln -sf "$$home/bin/etcdscope" "$$home/bin/kubectl-etcdscope" "$(PREFIX)/bin/"
@@ -297,10 +297,10 @@ soak: $(VENV)/dev ## two hours of faults, floods and kill -9 for one agent (as r
 fuzz: build/fuzz-tools ## search inputs that break parsers: FUZZ="60 log paste" (seconds each, which)
 	PYTHONPATH=src:. build/fuzz-tools/bin/python -m tests.fuzz $(FUZZ)
 
-build/fuzz-tools: requirements.txt requirements-fuzz.txt | $(VENV)/made-with
+build/fuzz-tools: requirements/runtime.txt requirements/fuzz.txt | $(VENV)/made-with
 	rm -rf $@
 	$(BIN)/python -m venv $@
-	$@/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements.txt -r requirements-fuzz.txt
+	$@/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements/runtime.txt -r requirements/fuzz.txt
 
 .PHONY: tour-picture
 tour-picture: $(VENV)/dev build/picture-tools ## docs/tour.webp: the web UI during a real tour (as root)
@@ -311,7 +311,7 @@ tour-picture: $(VENV)/dev build/picture-tools ## docs/tour.webp: the web UI duri
 pictures: $(VENV)/dev browser ## docs/pictures: the fleet, an incident, top and a bench report (as root; needs tmux)
 	$(BIN)/python -m tools.pictures
 
-build/picture-tools: requirements-picture.txt
+build/picture-tools: requirements/picture.txt
 	rm -rf $@
 	$(BIN)/python -m venv $@
 	$@/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r $<
@@ -324,15 +324,15 @@ clean: ## remove .venv, caches and build output
 # ---- set-up: installs only what is pinned by hash, again only when the pins change. --no-deps: pip would
 # resolve `package[extra]` anew and refuse all as soon as that package has a newer release.
 
-$(VENV)/runtime: requirements-build.txt requirements.txt pyproject.toml lab/pyproject.toml | $(VENV)/made-with
+$(VENV)/runtime: requirements/build.txt requirements/runtime.txt pyproject.toml lab/pyproject.toml | $(VENV)/made-with
 	@echo "setting up $(VENV) to run etcdscope" >&2
-	$(PIP) --no-deps --require-hashes -r requirements-build.txt -r requirements.txt
+	$(PIP) --no-deps --require-hashes -r requirements/build.txt -r requirements/runtime.txt
 	$(PIP) --no-deps --no-build-isolation --no-index --editable . --editable ./lab
 	@touch $@
 
-$(VENV)/dev: requirements-dev.txt pyproject.toml lab/pyproject.toml | $(VENV)/made-with
+$(VENV)/dev: requirements/dev.txt pyproject.toml lab/pyproject.toml | $(VENV)/made-with
 	@echo "setting up $(VENV) to work on etcdscope" >&2
-	$(PIP) --no-deps --no-compile --require-hashes -r requirements-dev.txt
+	$(PIP) --no-deps --no-compile --require-hashes -r requirements/dev.txt
 	$(PIP) --no-deps --no-build-isolation --no-index --editable . --editable ./lab
 	@touch $@
 
@@ -358,9 +358,9 @@ COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --gen
 UPGRADE ?=
 
 .PHONY: pins
-pins: $(VENV)/dev ## compile pyproject.toml into requirements*.txt (UPGRADE=--upgrade takes newer ones)
+pins: $(VENV)/dev ## compile pyproject.toml into requirements/ (UPGRADE=--upgrade takes newer ones)
 	$(PIP) uv
-	$(COMPILE) $(UPGRADE) pyproject.toml --all-extras --group dev --output-file requirements-dev.txt
-	$(COMPILE) $(UPGRADE) pyproject.toml --extra age --extra apprise --extra s3 --constraint requirements-dev.txt --output-file requirements.txt
-	$(COMPILE) $(UPGRADE) --group build --constraint requirements-dev.txt --output-file requirements-build.txt
-	$(COMPILE) $(UPGRADE) --group fuzz --output-file requirements-fuzz.txt
+	$(COMPILE) $(UPGRADE) pyproject.toml --all-extras --group dev --output-file requirements/dev.txt
+	$(COMPILE) $(UPGRADE) pyproject.toml --extra age --extra apprise --extra s3 --constraint requirements/dev.txt --output-file requirements/runtime.txt
+	$(COMPILE) $(UPGRADE) --group build --constraint requirements/dev.txt --output-file requirements/build.txt
+	$(COMPILE) $(UPGRADE) --group fuzz --output-file requirements/fuzz.txt

@@ -147,7 +147,7 @@ class Build:
         if sources[0].startswith("--from="):
             origin, left_out = self.names[sources.pop(0).partition("=")[2]].root, ""
         for source in sources:
-            to = self.image.at(Path(source).name if target == "./" else target)
+            to = self.image.at(target + Path(source).name if target.endswith("/") else target)
             to.parent.mkdir(parents=True, exist_ok=True)
             _copy(origin / source.lstrip("/"), to, left_out)
 

@@ -16,6 +16,7 @@ from etcdscope.cli.monitor.serve import Agent
 from etcdscope.sinks.receivers import receivers
 
 CONFIGURATIONS = sorted(DEPLOY.rglob("etcdscope*.toml"))
+RUNTIME_PINS = ROOT / "requirements/runtime.txt"
 
 
 def test_every_role_is_bound_to_an_account_of_the_base() -> None:
@@ -63,11 +64,11 @@ def test_values_schema_knows_every_value() -> None:
 def test_image_takes_the_pins_that_are_tested() -> None:
     image, tested = (
         {line for line in (ROOT / name).read_text().splitlines() if "==" in line}
-        for name in ("requirements.txt", "requirements-dev.txt")
+        for name in ("requirements/runtime.txt", "requirements/dev.txt")
     )
 
     assert image <= tested
-    assert "requirements.txt" in (DEPLOY / "container" / "Containerfile").read_text()
+    assert "requirements/runtime.txt" in (DEPLOY / "container" / "Containerfile").read_text()
 
 
 def test_image_is_given_all_that_the_wheel_is_made_of() -> None:
@@ -83,13 +84,13 @@ def test_image_is_given_all_that_the_wheel_is_made_of() -> None:
 
 
 def test_the_image_and_make_install_include_apprise_age_and_s3() -> None:
-    pinned = re.findall(r"^([\w-]+)==", (ROOT / "requirements.txt").read_text(), re.MULTILINE)
+    pinned = re.findall(r"^([\w-]+)==", RUNTIME_PINS.read_text(), re.MULTILINE)
 
     assert {"apprise", "pyrage", "obstore"} <= set(pinned)
 
 
 def test_the_image_has_time_zones_whatever_its_base_is() -> None:
-    assert re.search(r"^tzdata==\S+ \\$", (ROOT / "requirements.txt").read_text(), re.MULTILINE)
+    assert re.search(r"^tzdata==\S+ \\$", RUNTIME_PINS.read_text(), re.MULTILINE)
 
 
 def test_documented_commands_name_the_namespace_of_the_pod() -> None:
