@@ -25,7 +25,6 @@ from collections.abc import Coroutine, Sequence
 from pathlib import Path
 from statistics import median
 
-import zstandard
 from tests.monitoring_stacks.stores import (
     PROMETHEUS,
     VICTORIA_METRICS,
@@ -40,6 +39,7 @@ from tests.monitoring_stacks.stores import (
 from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
+from etcdscope.inputs import zstd
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import BACKEND_COMMIT, SCRAPED, SERVER_ID, SERVER_VERSION, WAL_FSYNC
@@ -104,7 +104,7 @@ class Body:
 
 def _page(name: str) -> dict[str, float]:
     packed = (RECORDED / f"{name}.txt.zst").read_bytes()
-    text = zstandard.decompress(packed, 1 << 24).decode()
+    text = zstd.decompress(packed).decode()
     lines = (line.rpartition(" ") for line in text.splitlines() if line[0] != "#")
     return {series: float(value) for series, _, value in lines}
 

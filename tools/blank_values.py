@@ -9,11 +9,10 @@ import hashlib
 import sys
 from pathlib import Path
 
-import zstandard
-
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import HASH_BYTES, BoltFile
 from etcdscope.etcd.bolt.pages import HEADER
+from etcdscope.inputs import zstd
 from etcdscope.sources.registry.envelopes import detect_encoding
 
 # What is kept of a value by how it is stored: just enough to be recognised again.
@@ -49,7 +48,7 @@ def blanked(path: Path) -> bytes:
 def main() -> None:
     """Write the blanked snapshot, compressed."""
     source, target = map(Path, sys.argv[1:3])
-    target.write_bytes(zstandard.ZstdCompressor(level=19).compress(blanked(source)))
+    target.write_bytes(zstd.compress(blanked(source), level=19))
 
 
 if __name__ == "__main__":

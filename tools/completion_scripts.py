@@ -7,8 +7,6 @@ import json
 import sys
 from typing import get_args
 
-import zstandard
-
 from etcdscope.cli.commands import extend
 from etcdscope.cli.completion import (
     PACKAGED,
@@ -18,6 +16,7 @@ from etcdscope.cli.completion import (
     installed_extensions,
     packaged_scripts,
 )
+from etcdscope.inputs import zstd
 
 
 def generated_scripts() -> Scripts:
@@ -33,7 +32,7 @@ def main() -> None:
         return
     if "--check" in sys.argv:
         sys.exit(f"{PACKAGED.name} is out of date: run python -m tools.completion_scripts")
-    PACKAGED.write_bytes(zstandard.compress(json.dumps(scripts).encode(), level=19))
+    PACKAGED.write_bytes(zstd.compress(json.dumps(scripts).encode(), level=19))
 
 
 if __name__ == "__main__":

@@ -8,7 +8,6 @@ import struct
 import zlib
 
 import pytest
-import zstandard
 from tests.etcd.bolt.written import Put, Written, history
 from tests.inputs.packings import PACKINGS
 from tests.sources.registry.recorded import HERE, expected
@@ -16,6 +15,7 @@ from tests.sources.test_backups import newest, put
 
 from etcdscope.cli import main
 from etcdscope.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
+from etcdscope.inputs import zstd
 from etcdscope.sources.registry.offline import count_file
 
 ENTRIES = history([*(Put(b"key-%d" % (n % 9), b"v" * n) for n in range(60)), Put(b"key-0", None)])
@@ -191,7 +191,7 @@ def test_an_alarm_is_named_and_only_corrupt_is_an_error(tmp_path, capsys, number
     assert f"a {alarm} alarm" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("before", [b"", zstandard.compress(b"")], ids=["first", "second frame"])
+@pytest.mark.parametrize("before", [b"", zstd.compress(b"")], ids=["first", "second frame"])
 @pytest.mark.parametrize(
     ("window_log", "code", "text"),
     [
@@ -202,7 +202,7 @@ def test_an_alarm_is_named_and_only_corrupt_is_an_error(tmp_path, capsys, number
     ],
 )
 def test_a_large_zstd_window_is_no_damage(tmp_path, capsys, before, window_log, code, text):
-    stream = zstandard.ZstdCompressor().compressobj()
+    stream = zstd.ZstdCompressor()
     frame = bytearray(stream.compress(SOUND) + stream.flush())
     frame[5] = (window_log - 10) << 3  # the Window_Descriptor of RFC 8878
 
@@ -210,9 +210,18 @@ def test_a_large_zstd_window_is_no_damage(tmp_path, capsys, before, window_log, 
     assert text in capsys.readouterr().out
 
 
+def test_a_large_zstd_segment_is_no_damage(verify, tmp_path):
+    """For a file that is smaller than the window, `zstd --long` writes only the size."""
+    frame = zstd.MAGIC + b"\xa0" + struct.pack("<I", 300 * 2**20) + SOUND
+
+    code, (report,) = verify(put(tmp_path / "a.db.zst", frame))
+
+    assert (code, "zstd -d --long=29" in report["problems"][0]) == (3, True)
+
+
 def test_a_missing_zstd_dictionary_is_no_damage(verify, tmp_path):
-    dictionary = zstandard.train_dictionary(1024, [b"key-%d value" % n for n in range(500)])
-    packed = zstandard.ZstdCompressor(dict_data=dictionary).compress(SOUND)
+    dictionary = zstd.train_dict([b"key-%d value" % n for n in range(500)], 1024)
+    packed = zstd.compress(SOUND, zstd_dict=dictionary)
 
     code, (report,) = verify(put(tmp_path / "a.db.zst", packed))
 

@@ -6,7 +6,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import msgspec
-import zstandard
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ed25519
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -18,6 +17,7 @@ from tests.fuzz.targets import NOW, TARGETS
 from tests.store.evaluations import Cluster
 
 from etcdscope.etcd.proto import Message, message
+from etcdscope.inputs import zstd
 from etcdscope.model.signal import SERVER_ID, SERVER_VERSION, UP
 from etcdscope.net.http2 import frame, header_block
 from etcdscope.store.codec import encode
@@ -42,7 +42,7 @@ def seeds(name: str) -> Iterator[bytes]:
 def _unpacked(path: Path) -> bytes:
     data = path.read_bytes()
     if path.suffix == ".zst":
-        return zstandard.ZstdDecompressor().decompress(data)
+        return zstd.decompress(data)
     return gzip.decompress(data) if path.suffix == ".gz" else data
 
 
@@ -172,7 +172,7 @@ def _wal() -> Iterator[bytes]:
 
 
 def _frame() -> Iterator[bytes]:
-    yield zstandard.ZstdDecompressor().decompress(encode(Cluster().take(8)))
+    yield zstd.decompress(encode(Cluster().take(8)))
 
 
 def _recording() -> Iterator[bytes]:

@@ -14,7 +14,6 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final, TypeVar
 
 import msgspec
-import zstandard
 from google.protobuf.message import DecodeError
 from prometheus_client.parser import text_string_to_metric_families
 from tests.fuzz.repaired import database, recording, wal
@@ -39,6 +38,7 @@ from etcdscope.etcd.start_settings import StartError, parse_config_file
 from etcdscope.etcd.start_validation import refusals
 from etcdscope.etcd.stored_members import stored_members
 from etcdscope.etcd.v2data import v2_data
+from etcdscope.inputs import zstd
 from etcdscope.inspection.database import check_database
 from etcdscope.inspection.member import inspect_path
 from etcdscope.inspection.recovery import conclude
@@ -422,7 +422,7 @@ def recording_file(data: bytes) -> None:
 @target()
 def recording_frame(data: bytes) -> None:
     """What is decoded is judged and told, as `replay` does."""
-    packed = zstandard.ZstdCompressor(1, write_content_size=True).compress(data)
+    packed = zstd.compress(data, 1)
     state = State(DETECTORS)
     with suppress(FrameError):
         for evaluation in decode(packed, FrameTally()):

@@ -7,7 +7,7 @@ import lzma
 import tarfile
 import zipfile
 
-import zstandard
+from etcdscope.inputs import zstd
 
 
 def zipped(files):
@@ -32,7 +32,7 @@ PACKINGS = {
     "gz": gzip.compress,
     "bz2": lambda data: bz2.compress(data, 1),
     "xz": lambda data: lzma.compress(data, preset=0),
-    "zst": lambda data: zstandard.compress(data[:3]) + zstandard.compress(data[3:]),
+    "zst": lambda data: zstd.compress(data[:3]) + zstd.compress(data[3:]),
     "zip": lambda data: zipped({"a/": b"", "a/file": data, "__MACOSX/a/._file": b"x"}),
     "tar.gz": lambda data: tarred({"file": data}),
 }

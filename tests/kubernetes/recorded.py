@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-import zstandard
+from etcdscope.inputs import zstd
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "kubernetes"
 Object = dict[str, Any]
@@ -45,7 +45,7 @@ DISCOVERY: dict[str, Object] = {
 @functools.cache
 def raw(name: str) -> bytes:
     """Return a recorded body: ``nodes.json``, ``metrics.txt``."""
-    return zstandard.ZstdDecompressor().decompress((FOLDER / f"{name}.zst").read_bytes())
+    return zstd.decompress((FOLDER / f"{name}.zst").read_bytes())
 
 
 @functools.cache

@@ -3,7 +3,7 @@
 import gzip
 import struct
 
-import zstandard
+from etcdscope.inputs import zstd
 
 
 def unpacked(data):
@@ -13,5 +13,5 @@ def unpacked(data):
     while position < len(data):
         _, kind, length, _ = struct.unpack_from("<4scII", data, position)
         payload = data[position + 13 : (position := position + 13 + length)]
-        blocks.append(zstandard.decompress(payload) if kind == b"F" else payload)
+        blocks.append(zstd.decompress(payload) if kind == b"F" else payload)
     return b"\n".join(blocks).lower()

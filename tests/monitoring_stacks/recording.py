@@ -10,8 +10,8 @@ from pathlib import Path
 
 import aiohttp
 import msgspec
-import zstandard
 
+from etcdscope.inputs import zstd
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import LoadSpec
 
@@ -36,7 +36,7 @@ class RecordedScrape(msgspec.Struct):
 @cache
 def recorded() -> list[list[RecordedScrape]]:
     """Return the scrapes of each member."""
-    text = zstandard.decompress(FILE.read_bytes())
+    text = zstd.decompress(FILE.read_bytes())
     return msgspec.json.decode(text, type=list[list[RecordedScrape]])
 
 
@@ -97,7 +97,7 @@ async def record() -> None:
         start = round(time.time())
         scraping = (_scrape(m.metrics_url, start, 5 * n) for n, m in enumerate(lab.members))
         _, *scrapes = await asyncio.gather(_inject(lab, start), *scraping)
-        FILE.write_bytes(zstandard.compress(msgspec.json.encode(scrapes), 15))
+        FILE.write_bytes(zstd.compress(msgspec.json.encode(scrapes), 15))
 
 
 if __name__ == "__main__":

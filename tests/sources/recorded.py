@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-import zstandard
+from etcdscope.inputs import zstd
 
 FOLDER = Path(__file__).parents[1] / "recorded"
 METRICS = sorted(path.parent.name + "/" + path.name[:-8] for path in FOLDER.glob("metrics/*/*.zst"))
@@ -25,4 +25,4 @@ def raftvars(name: str) -> bytes:
 
 
 def _unpacked(path: str) -> bytes:
-    return zstandard.ZstdDecompressor().decompress((FOLDER / path).read_bytes())
+    return zstd.decompress((FOLDER / path).read_bytes())

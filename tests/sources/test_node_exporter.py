@@ -3,11 +3,11 @@
 import re
 
 import pytest
-import zstandard
 from tests.sources.fakes import FakePages, value, values
 from tests.sources.recorded import FOLDER
 
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.inputs import zstd
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure
 from etcdscope.sources.host import HostSource
@@ -20,7 +20,7 @@ ENDPOINT = "http://192.0.2.7:2379"
 
 def recorded(which: str = "one") -> bytes:
     packed = (FOLDER / "host" / f"node_exporter-1.5.0-{which}.txt.zst").read_bytes()
-    return zstandard.ZstdDecompressor().decompress(packed)
+    return zstd.decompress(packed)
 
 
 def number(series: str) -> float:

@@ -11,9 +11,9 @@ from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
-import zstandard
 from tests.sources.fakes import value, values
 
+from etcdscope.inputs import zstd
 from etcdscope.model import signal as s
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.local import LocalProcesses
@@ -69,9 +69,8 @@ class Guest:
 
 @cache
 def archives():
-    packed = (path.read_bytes() for path in RECORDED.glob("*.tar.zst"))
-    readers = map(zstandard.ZstdDecompressor().stream_reader, packed)
-    return [tarfile.TarFile(fileobj=io.BytesIO(reader.read())) for reader in readers]
+    plain = (zstd.decompress(path.read_bytes()) for path in RECORDED.glob("*.tar.zst"))
+    return [tarfile.TarFile(fileobj=io.BytesIO(data)) for data in plain]
 
 
 @pytest.fixture

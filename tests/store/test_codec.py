@@ -4,11 +4,11 @@ from enum import Enum
 
 import msgspec
 import pytest
-import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.store.evaluations import Cluster
 
+from etcdscope.inputs import zstd
 from etcdscope.model.cluster import Alarm, Member, MemberList, Role
 from etcdscope.model.evaluation import Criteria, Depth, EvaluationScope
 from etcdscope.model.finding import Limits
@@ -121,7 +121,7 @@ def test_evaluation_without_readings_is_small() -> None:
 
 
 def _renamed(data: bytes, old: str, new: str) -> bytes:
-    raw = msgspec.msgpack.decode(zstandard.ZstdDecompressor().decompress(data))
+    raw = msgspec.msgpack.decode(zstd.decompress(data))
 
     def walk(value: object) -> object:
         if isinstance(value, list):
@@ -130,7 +130,7 @@ def _renamed(data: bytes, old: str, new: str) -> bytes:
             return {key: walk(item) for key, item in value.items()}
         return new if value == old else value
 
-    return zstandard.ZstdCompressor().compress(msgspec.msgpack.encode(walk(raw)))
+    return zstd.compress(msgspec.msgpack.encode(walk(raw)))
 
 
 def _one(signal: Signal, value: Hashable) -> list[Evaluation]:
@@ -239,7 +239,7 @@ def test_other_msgpack_data_is_an_error(value: object) -> None:
     except OverflowError:
         return
     with pytest.raises(FrameError):
-        decode(zstandard.ZstdCompressor().compress(raw), FrameTally())
+        decode(zstd.compress(raw), FrameTally())
 
 
 def test_small_frame_cannot_allocate_much_memory() -> None:
@@ -248,12 +248,12 @@ def test_small_frame_cannot_allocate_much_memory() -> None:
     raw = msgspec.msgpack.encode([1, ["revision"], [0, 1.0], [rows], [0] * rows, [shape]])
 
     with pytest.raises(FrameError, match="too large"):
-        decode(zstandard.ZstdCompressor().compress(raw), FrameTally())
+        decode(zstd.compress(raw), FrameTally())
 
 
 def test_zstd_bomb_is_rejected() -> None:
     with pytest.raises(FrameError, match="too large"):
-        decode(zstandard.ZstdCompressor().compress(bytes(100 * 2**20)), FrameTally())
+        decode(zstd.compress(bytes(100 * 2**20)), FrameTally())
 
 
 @pytest.mark.exhaustive

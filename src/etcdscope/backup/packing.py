@@ -1,18 +1,18 @@
 """Compresses and encrypts a verified snapshot, in the formats of the stock zstd and age."""
 
 import os
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from shutil import copyfileobj
 from typing import Final
 
-import zstandard
-
 from etcdscope.backup.directory import file_chunks
 from etcdscope.backup.results import BackupError, Progress
 from etcdscope.etcd.bolt.unpacking import database_chunks
 from etcdscope.etcd.snapshot import check_trailer
+from etcdscope.inputs import zstd
 from etcdscope.inputs.age import Recipients, encrypt
 from etcdscope.inputs.packed import chunk_reader, temporary_copy
 
@@ -34,15 +34,20 @@ PLAIN: Final = Packing()
 def compressed(plain: Path, stack: ExitStack, progress: Progress) -> Path:
     """Return a temporary copy that is proven to unpack to the snapshot again."""
     with progress("compressing") as advance:
-        compressor = zstandard.ZstdCompressor(write_checksum=True)
-        source = chunk_reader(file_chunks(plain, advance))
-        chunks = compressor.read_to_iter(source, size=plain.stat().st_size)
+        chunks = _zstd_frame(file_chunks(plain, advance), plain.stat().st_size)
         copy = stack.enter_context(temporary_copy(chunks))
     with progress("checking the compression") as advance:
         unpacked = database_chunks(chunk_reader(file_chunks(copy, advance)), "the snapshot")
         if problem := check_trailer(unpacked).problem:
             raise BackupError(f"The compressed snapshot {problem}.")
     return copy
+
+
+def _zstd_frame(chunks: Iterable[bytes], size_bytes: int) -> Iterator[bytes]:
+    compressor = zstd.ZstdCompressor(options=zstd.WITH_CHECKSUM)
+    compressor.set_pledged_input_size(size_bytes)
+    yield from map(compressor.compress, chunks)
+    yield compressor.flush()
 
 
 def write_stored(source: Path, target: Path, recipients: Recipients, progress: Progress) -> None:

@@ -12,9 +12,8 @@ import json
 from pathlib import Path
 from typing import Final, Literal
 
-import zstandard
-
 from etcdscope.cli.commands import app, extend, extensions
+from etcdscope.inputs import zstd
 
 Shell = Literal["bash", "zsh", "fish"]
 # By the extensions whose commands they include.
@@ -50,7 +49,7 @@ def completion_script(shell: Shell) -> str:
 
 
 def packaged_scripts() -> Scripts:
-    scripts: Scripts = json.loads(zstandard.decompress(PACKAGED.read_bytes()))
+    scripts: Scripts = json.loads(zstd.decompress(PACKAGED.read_bytes()))
     return scripts
 
 

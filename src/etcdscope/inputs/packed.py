@@ -2,6 +2,7 @@
 
 # ruff: noqa: PLC0415 - a plain file must not pay for importing the decompressors
 
+from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
@@ -25,8 +26,6 @@ CHUNK_BYTES: Final = 2**18  # fits the cache of a CPU
 HEAD_BYTES: Final = 512  # one tar header
 ARCHIVES: Final = ("zip", "tar")
 _MAX_COMPRESSIONS: Final = 3
-# zstandard cannot limit the output of a call. This much input unpacks to at most 32 MiB.
-_ZSTD_INPUT_BYTES: Final = 1024
 _MAGIC: Final = {
     b"\x1f\x8b": "gzip",
     b"\xfd7zXZ\0": "xz",
@@ -55,8 +54,8 @@ _XZ_OPTIONS: Final = "it uses a filter of a newer xz; unpack it with `xz -d`"
 ZIP_UNREADABLE: Final = (
     "the zip archive is encrypted or uses an unknown method; unpack it with `unzip`"
 )
-_ZSTD_HEADER_BYTES: Final = 18  # at most
-_MAX_ZSTD_WINDOW_LOG: Final = 31
+_ZSTD_SINGLE_SEGMENT: Final = 0x20
+_ZSTD_LONG_WINDOW_LOGS: Final = range(28, 32)
 
 
 def packing_of(head: bytes) -> str:
@@ -290,36 +289,39 @@ def _from_zlib(file: BufferedReader) -> Iterator[bytes]:
 
 
 def _from_zstd(file: BufferedReader) -> Iterator[bytes]:
-    """Unpack all frames. The library's stream reader would accept a truncated one."""
-    import zstandard
+    from etcdscope.inputs import zstd
 
-    decompressor = zstandard.ZstdDecompressor()
-    frame, unused, header = decompressor.decompressobj(), b"", b""
-    while data := unused or file.read(_ZSTD_INPUT_BYTES):
-        if frame.eof:
-            frame, header = decompressor.decompressobj(), b""
-        header += data[: _ZSTD_HEADER_BYTES - len(header)]
-        try:
-            yield frame.decompress(data)
-        except zstandard.ZstdError as error:
-            raise _zstd_failure(str(error), header) from None
-        unused = frame.unused_data if frame.eof else b""
-    if not frame.eof:
-        raise EOFError
+    latest = deque[bytes](maxlen=2)  # these have the header of a frame that is refused
+
+    def remember(chunk: bytes) -> bytes:
+        latest.append(chunk)
+        return chunk
+
+    try:
+        yield from _chunks(zstd.ZstdFile(chunk_reader(map(remember, _chunks(file)))))
+    except zstd.ZstdError as error:
+        raise _zstd_failure(str(error), b"".join(latest)) from None
 
 
-def _zstd_failure(message: str, header: bytes) -> Exception:
+def _zstd_failure(message: str, data: bytes) -> Exception:
     """Tell damage from a frame that needs a dictionary, or a window above the usual 128 MiB."""
-    import zstandard
+    from etcdscope.inputs import zstd
 
-    with suppress(zstandard.ZstdError):
-        frame = zstandard.get_frame_parameters(header)
-        window_log = (frame.window_size - 1).bit_length()
-        if "too much memory" in message and window_log <= _MAX_ZSTD_WINDOW_LOG:
-            command = f"zstd -d --long={window_log}"
-            return _DecoderLimitError(f"its zstd window is too large; unpack it with `{command}`")
-        if "Dictionary mismatch" in message and frame.dict_id:
-            return _DecoderLimitError("it needs a dictionary; unpack it with `zstd -d -D FILE`")
+    for header in data.split(zstd.MAGIC)[1:]:
+        with suppress(zstd.ZstdError):  # also for a window that no zstd supports
+            frame = zstd.get_frame_info(zstd.MAGIC + header)
+            # RFC 8878, 3.1.1.1: a single segment is its own window, and others have a descriptor.
+            if header[0] & _ZSTD_SINGLE_SEGMENT:
+                window_log = ((frame.decompressed_size or 1) - 1).bit_length()
+            else:
+                window_log = 10 + (header[1] + 7) // 8
+            if "too much memory" in message and window_log in _ZSTD_LONG_WINDOW_LOGS:
+                command = f"zstd -d --long={window_log}"
+                return _DecoderLimitError(
+                    f"its zstd window is too large; unpack it with `{command}`"
+                )
+            if "Dictionary mismatch" in message and frame.dictionary_id:
+                return _DecoderLimitError("it needs a dictionary; unpack it with `zstd -d -D FILE`")
     return EOFError()
 
 

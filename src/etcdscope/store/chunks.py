@@ -8,8 +8,9 @@ with zstd. Missing samples are NaN.
 from typing import Any, Final
 
 import numpy as np
-import zstandard
 from numpy.typing import NDArray
+
+from etcdscope.inputs import zstd
 
 Floats = NDArray[np.float64]
 
@@ -19,7 +20,6 @@ _HOLES, _ZIPPED = 1, 2
 _SCALES: Final = (1.0, 100.0, 1e3, 1e6)
 _EXACT: Final = 2.0**53
 _TYPES: Final = ("<i1", "<i2", "<i4", "<i8")
-_LARGEST: Final = 8 * LENGTH * 1_000  # of a thousand buckets
 
 
 def pack(values: Floats, *, rounded: bool) -> bytes:
@@ -38,7 +38,7 @@ def pack(values: Floats, *, rounded: bool) -> bytes:
     if not present.all():
         flags, body = _HOLES, np.packbits(present).tobytes() + body
     if len(body) > 20:
-        flags, body = flags | _ZIPPED, zstandard.ZstdCompressor(3).compress(body)
+        flags, body = flags | _ZIPPED, zstd.compress(body)
     return bytes((kind, flags)) + body
 
 
@@ -50,13 +50,13 @@ def unpack(data: bytes) -> Floats:
     try:
         kind, flags, body = data[0], data[1], data[2:]
         if flags & _ZIPPED:
-            body = zstandard.ZstdDecompressor().decompress(body, max_output_size=_LARGEST)
+            body = zstd.decompress_frame(body)
         if flags & _HOLES:
             size = LENGTH // 8
             present = np.unpackbits(np.frombuffer(body[:size], np.uint8)).astype(np.bool_)
             body = body[size:]
         seen = _unpacked(kind, body)
-    except (zstandard.ZstdError, IndexError) as error:
+    except (zstd.ZstdError, IndexError) as error:
         raise ValueError(f"a damaged chunk: {error}") from error
     values = np.full((LENGTH, *seen.shape[1:]), np.nan)
     values[present] = seen

@@ -13,8 +13,8 @@ from itertools import repeat
 from typing import Any, Final, TypeVar
 
 import msgspec
-import zstandard
 
+from etcdscope.inputs import zstd
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
@@ -25,11 +25,10 @@ from etcdscope.store.columns import CONST, LOST, PLAIN, Packed, joined, pack, si
 from etcdscope.store.facts import Plain
 
 FORMAT: Final = 1
-# Maximum values per frame. The read limits bound the memory that a damaged or malicious frame can
+# Maximum values per frame. The read limit bounds the memory that a damaged or malicious frame can
 # make the reader allocate.
 _WRITE_VALUES: Final = 200_000
 _READ_VALUES: Final = 8_000_000  # histograms have some twenty buckets each
-_READ_BYTES: Final = 64 * 2**20
 _LATEST: Final = 2**37  # seconds, the year 6325; calendars end at 9999
 
 # Signals in recordings of earlier versions that no detector uses.
@@ -149,7 +148,7 @@ def _zipped(frame: _Frame, level: int) -> bytes:
         raw = _to_bytes.encode(frame)
     except UnicodeEncodeError:  # surrogates for invalid bytes in a host name or file name
         raw = _to_bytes.encode(_valid_utf8(msgspec.to_builtins(frame)))
-    return zstandard.ZstdCompressor(level, write_content_size=True).compress(raw)
+    return zstd.compress(raw, level)
 
 
 def _shape(
@@ -275,15 +274,15 @@ def _as_frame_error() -> Iterator[None]:
         StopIteration,  # ``order`` has more rows of a shape than ``rows``
     ) as error:
         raise FrameError(f"not a frame of evaluations: {error}") from error
-    except zstandard.ZstdError as error:
+    except zstd.ZstdError as error:
         raise FrameError(f"not a zstd frame: {error}") from error
 
 
 def _unzipped(data: bytes) -> bytes:
-    size = zstandard.frame_content_size(data)
-    if not 0 <= size <= _READ_BYTES:
+    size = zstd.get_frame_info(data).decompressed_size
+    if size is None or size > zstd.MAX_FRAME_BYTES:
         raise FrameError("the frame has no size, or is too large")
-    return zstandard.ZstdDecompressor(max_window_size=_READ_BYTES).decompress(data)
+    return zstd.decompress_frame(data)
 
 
 def _checked(frame: _Frame) -> _Frame:

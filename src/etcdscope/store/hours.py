@@ -7,8 +7,8 @@ of the sum, and then the seconds over which they grew. That of a number has the 
 from typing import Final
 
 import numpy as np
-import zstandard
 
+from etcdscope.inputs import zstd
 from etcdscope.store.chunks import LENGTH, Floats
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import How, grown, of_increases, reduced, summed
@@ -62,15 +62,15 @@ def sampling_of(rows: Floats) -> tuple[Floats, Floats, Floats]:
 def pack_day(rows: Floats) -> bytes:
     """Encode the rows of a day. The same bytes of neighbouring hours compress well together."""
     planes = np.ascontiguousarray(rows, "<f8").view(np.uint8).T
-    return zstandard.ZstdCompressor(3, write_checksum=True).compress(planes.tobytes())
+    return zstd.compress(planes.tobytes(), options=zstd.WITH_CHECKSUM)
 
 
 def unpack_day(data: bytes, width: int) -> Floats:
     """Decode the rows of a day. Errors: ``ValueError``."""
     try:
-        if zstandard.frame_content_size(data) != 8 * width * HOURS_A_DAY:
+        if zstd.get_frame_info(data).decompressed_size != 8 * width * HOURS_A_DAY:
             raise ValueError("a summary of the wrong length")
-        planes = np.frombuffer(zstandard.decompress(data), np.uint8)
-    except zstandard.ZstdError as error:
+        planes = np.frombuffer(zstd.decompress_frame(data), np.uint8)
+    except zstd.ZstdError as error:
         raise ValueError(f"a damaged summary: {error}") from error
     return np.ascontiguousarray(planes.reshape(-1, HOURS_A_DAY).T).view("<f8")

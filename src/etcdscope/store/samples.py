@@ -9,8 +9,8 @@ from typing import Any, Final
 import apsw
 import msgspec
 import numpy as np
-import zstandard
 
+from etcdscope.inputs import zstd
 from etcdscope.model.signal import TABLE
 from etcdscope.store.chunks import LENGTH, Floats, pack, unpack
 from etcdscope.store.database import rows, transaction
@@ -98,7 +98,7 @@ def keep(connection: apsw.Connection, names: NameTable, cluster: int, slot: Samp
         if (series := names.series_id(connection, cluster, key)) is not None
     ]
     row: _Row = (np.array(ids, "<i4").tobytes(), np.array(values, "<f8").tobytes(), histograms)
-    data = zstandard.ZstdCompressor(3).compress(msgspec.msgpack.encode(row))
+    data = zstd.compress(msgspec.msgpack.encode(row))
     connection.execute(
         "INSERT INTO sample_fresh (cluster, slot, data) VALUES (?, ?, ?)",
         (cluster, slot.number, data),
@@ -131,9 +131,8 @@ def _places(ids: bytes) -> Mapping[int, int]:
 def fresh_row(slot: int, data: bytes) -> FreshRow:
     """Decode a new row. Errors: ``ValueError``."""
     try:
-        raw = zstandard.ZstdDecompressor().decompress(data, max_output_size=64 * 2**20)
-        ids, values, histograms = _decoder.decode(raw)
-    except (zstandard.ZstdError, msgspec.MsgspecError) as error:
+        ids, values, histograms = _decoder.decode(zstd.decompress_frame(data))
+    except (zstd.ZstdError, msgspec.MsgspecError) as error:
         raise ValueError(f"a damaged row of samples: {error}") from error
     return FreshRow(
         slot,

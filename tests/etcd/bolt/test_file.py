@@ -5,13 +5,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-import zstandard
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.etcd.bolt.written import Pairs, Put, Written, history, leaf, meta
 
 from etcdscope.etcd.bolt.file import MAX_PAGE_READ_BYTES, BoltFile, FileError
 from etcdscope.etcd.bolt.pages import BRANCH, HEADER, PAGE_SIZES
+from etcdscope.inputs import zstd
 
 PAIRS: Pairs = [(b"%04d" % n, b"v" * n) for n in range(100)]
 Made = Callable[[bytes], Path]
@@ -81,7 +81,7 @@ def test_of_a_page_with_a_huge_value_only_a_part_is_read_at_once(made: Made) -> 
         pytest.param(b"", "it is empty", id="empty"),
         pytest.param(b"\0" * 70_000, "no valid meta page", id="zeros"),
         pytest.param(b"not a database" * 900, "no valid meta page", id="text"),
-        pytest.param(zstandard.compress(b"db" * 5000), "no valid meta page", id="zstd"),
+        pytest.param(zstd.compress(b"db" * 5000), "no valid meta page", id="zstd"),
         pytest.param(gzip.compress(b"db" * 5000), "no valid meta page", id="gzip"),
     ],
 )

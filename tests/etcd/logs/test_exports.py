@@ -9,11 +9,11 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from etcdscope.app.saved_logs import add_files
 from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope.etcd.logs.exports import normalize_export
+from etcdscope.inputs import zstd
 from etcdscope.surfaces.logs.digest import LogDigest
 from etcdscope.surfaces.logs.objects import objects
 
@@ -86,7 +86,7 @@ EXPORTS = {
     "csv from excel": lambda records: ("sep=;\r\n" + table(rows(records), ";")).encode("utf-16"),
     "tsv": lambda records: table(rows(records), "\t"),
     "bzip2 -1": lambda records: bz2.compress(each(compact)(records).encode(), 1),
-    "zstd": lambda records: zstandard.compress(each(compact)(records).encode()),
+    "zstd": lambda records: zstd.compress(each(compact)(records).encode()),
 }
 
 

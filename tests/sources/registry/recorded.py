@@ -6,8 +6,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-import zstandard
-
+from etcdscope.inputs import zstd
 from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount
 
 HERE = Path(__file__).parents[2] / "recorded" / "registry"
@@ -16,8 +15,7 @@ HERE = Path(__file__).parents[2] / "recorded" / "registry"
 def snapshot(folder: Path) -> Path:
     """Unpack the snapshot into a folder."""
     path = folder / "snapshot.db"
-    with (HERE / "snapshot.db.zst").open("rb") as packed, path.open("wb") as plain:
-        zstandard.ZstdDecompressor().copy_stream(packed, plain)
+    path.write_bytes(zstd.decompress((HERE / "snapshot.db.zst").read_bytes()))
     return path
 
 
