@@ -4,6 +4,7 @@ from pathlib import Path
 import pytest
 from tests.inputs.packings import PACKINGS, tarred, zipped
 
+from etcdscope.inputs import archives
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError
 from etcdscope.inputs.packed import open_unpacked
 from etcdscope.inputs.paths import optional_path
@@ -56,6 +57,20 @@ def test_one_of_several_archived_files_must_be_selected(saved, pack):
         assert file.read() == b"second"
     with pytest.raises(UnsupportedPackingError, match="several files"):
         read_text(path)
+
+
+def test_a_tar_that_ends_between_two_files_is_truncated(saved):
+    whole = gzip.decompress(tarred({"a": b"first", "b": b"second"}))
+
+    with pytest.raises(FileContentError, match="tar data is truncated"):
+        read_text(saved(whole[:1024]))
+
+
+def test_the_index_of_a_zip_has_a_limit(saved, monkeypatch):
+    monkeypatch.setattr(archives, "_MAX_ZIP_INDEX_BYTES", 1000)
+
+    with pytest.raises(UnsupportedPackingError, match="an index over"):
+        read_text(saved(zipped({str(number): b"" for number in range(100)})))
 
 
 def test_another_packing_is_named(saved):

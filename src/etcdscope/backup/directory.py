@@ -14,7 +14,7 @@ from etcdscope.etcd.bolt.unpacking import database_path
 from etcdscope.etcd.snapshot_marks import saved_at
 from etcdscope.etcd.snapshot_summary import SnapshotSummary, sha256_of, summary_beside
 from etcdscope.inputs.age import Identities
-from etcdscope.inputs.packed import CHUNK_BYTES
+from etcdscope.inputs.chunks import CHUNK_BYTES
 from etcdscope.inputs.paths import usable_bytes
 from etcdscope.model.text import formatting
 from etcdscope.sources.backups import backup_files

@@ -14,7 +14,8 @@ from etcdscope.etcd.bolt.unpacking import database_chunks
 from etcdscope.etcd.snapshot import check_trailer
 from etcdscope.inputs import zstd
 from etcdscope.inputs.age import Recipients, encrypt
-from etcdscope.inputs.packed import chunk_reader, temporary_copy
+from etcdscope.inputs.chunks import chunk_reader
+from etcdscope.inputs.packed import temporary_copy
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,8 @@ from etcdscope.etcd.snapshot_summary import (
     summary_name,
 )
 from etcdscope.inputs.age import Identities
-from etcdscope.inputs.packed import CHUNK_BYTES, temporary_copy
+from etcdscope.inputs.chunks import CHUNK_BYTES
+from etcdscope.inputs.packed import temporary_copy
 from etcdscope.inputs.text import read_text
 from etcdscope.model.text.redact import without_secrets
 

@@ -5,24 +5,23 @@
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
-from functools import partial
-from io import BufferedIOBase, BufferedReader, RawIOBase
-from itertools import chain
+from io import BufferedIOBase, BufferedReader
 from os import PathLike, fspath
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final, TypeAlias
+from typing import IO, Final, TypeAlias
 
-from etcdscope.inputs.errors import FileContentError, TemporarySpaceError, UnsupportedPackingError
+from etcdscope.inputs.chunks import CHUNK_BYTES, chunk_reader, chunks_of, peek
+from etcdscope.inputs.errors import (
+    TemporarySpaceError,
+    UnsupportedPackingError,
+    reporting_damage,
+)
 from etcdscope.inputs.paths import expand_path, usable_bytes
-
-if TYPE_CHECKING:
-    from _typeshed import WriteableBuffer
 
 # Chooses a file in an archive by its first bytes.
 Selector: TypeAlias = Callable[[bytes], bool]
 ArchiveFile: TypeAlias = tuple[str, Iterator[bytes]]  # its path in the archive, and its content
 
-CHUNK_BYTES: Final = 2**18  # fits the cache of a CPU
 HEAD_BYTES: Final = 512  # one tar header
 ARCHIVES: Final = ("zip", "tar")
 _MAX_COMPRESSIONS: Final = 3
@@ -50,10 +49,6 @@ _UNSUPPORTED: Final = {
     "gpg": "it is encrypted; decrypt it with `gpg -d`",
     "openssl": "it is encrypted; decrypt it with `openssl enc -d`",
 }
-_XZ_OPTIONS: Final = "it uses a filter of a newer xz; unpack it with `xz -d`"
-ZIP_UNREADABLE: Final = (
-    "the zip archive is encrypted or uses an unknown method; unpack it with `unzip`"
-)
 _ZSTD_SINGLE_SEGMENT: Final = 0x20
 _ZSTD_LONG_WINDOW_LOGS: Final = range(28, 32)
 
@@ -135,25 +130,13 @@ def unpacked_chunks(
     Of an archive, this reads the first file that ``select`` accepts, or else its only file.
     Errors: OSError; FileContentError if the packing is damaged or not supported.
     """
-    head, content = peek(_chunks(file))
-    packing = packing_of(head)
-    if not packing:
+    files, content = _opened(file, name)
+    if files is None:
         yield from content
         return
-    if packing in _UNSUPPORTED:
-        raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
-    with reporting_damage(name, packing):
-        if packing == "zip":
-            with _zip_files(file, name) as files:
-                yield from _chosen(files, name, select)
-            return
-        if packing != "tar":
-            head, content = peek(_chunks(_decompressed(chunk_reader(content), packing)))
-        if packing_of(head) != "tar":
-            yield from content
-            return
-        with _tar_files(content) as files:
-            yield from _chosen(files, name, select)
+    yield from _chosen(files, name, select)
+    for _ in content:  # the checksum of a .tar.gz is at its very end
+        pass
 
 
 def archive_files(file: IO[bytes], name: str) -> Generator[ArchiveFile, None, None]:
@@ -161,21 +144,32 @@ def archive_files(file: IO[bytes], name: str) -> Generator[ArchiveFile, None, No
 
     Read each content before taking the next file. Errors: as ``unpacked_chunks``.
     """
-    head, content = peek(_chunks(file))
+    files, _ = _opened(file, name)
+    yield from files or ()
+
+
+def _opened(file: IO[bytes], name: str) -> tuple[Iterator[ArchiveFile] | None, Iterator[bytes]]:
+    """Return the files if this is an archive, and the decompressed stream; a zip has none."""
+    head, content = peek(chunks_of(file))
     packing = packing_of(head)
     if packing in _UNSUPPORTED:
         raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
+    if packing not in ("", *ARCHIVES):
+        head, content = peek(_without_layer(content, name, packing))
+    if packing != "zip" and packing_of(head) != "tar":
+        return None, content
+    from etcdscope.inputs.archives import tar_entries, zip_entries
 
-    def checked(chunks: Iterator[bytes]) -> Iterator[bytes]:
-        with reporting_damage(name, packing):
-            yield from chunks
-
-    with reporting_damage(name, packing):
-        if packing not in ("", "zip", "tar"):
-            head, content = peek(_chunks(_decompressed(chunk_reader(content), packing)))
-        if packing == "zip" or packing_of(head) == "tar":
-            with _zip_files(file, name) if packing == "zip" else _tar_files(content) as files:
-                yield from ((path, checked(chunks)) for path, chunks in files)
+    if packing == "zip":
+        entries, content = zip_entries(file, name), iter(())
+    else:
+        entries = tar_entries(content, name)
+    files = (
+        (entry.path, entry.content)
+        for entry in entries
+        if entry.content is not None and not is_macos_metadata(entry.path)
+    )
+    return files, content
 
 
 def decompressed_chunks(chunks: Iterator[bytes], name: str) -> Iterator[bytes]:
@@ -197,72 +191,17 @@ def decompressed_chunks(chunks: Iterator[bytes], name: str) -> Iterator[bytes]:
 
 def _without_layer(chunks: Iterator[bytes], name: str, packing: str) -> Iterator[bytes]:
     with reporting_damage(name, packing):
-        yield from _chunks(_decompressed(chunk_reader(chunks), packing))
+        yield from chunks_of(_decompressed(chunk_reader(chunks), name, packing))
 
 
 def is_archive(path: Path) -> bool:
     """Return whether a regular file is a zip or a tar, compressed or not. Errors: OSError."""
     with path.open("rb") as file:
-        head = next(decompressed_chunks(_chunks(file), fspath(path)), b"")
+        head = next(decompressed_chunks(chunks_of(file), fspath(path)), b"")
     return packing_of(head) in ARCHIVES
 
 
-def chunk_reader(chunks: Iterable[bytes]) -> BufferedReader:
-    """Return a file object that reads from the chunks."""
-    return BufferedReader(_ChunkStream(chunks))
-
-
-class _ChunkStream(RawIOBase):
-    def __init__(self, chunks: Iterable[bytes]) -> None:
-        self._chunks = filter(None, chunks)
-        self._rest = memoryview(b"")
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: "WriteableBuffer") -> int:
-        target = memoryview(buffer)
-        source = self._rest or memoryview(next(self._chunks, b""))
-        size = min(len(target), len(source))
-        target[:size], self._rest = source[:size], source[size:]
-        return size
-
-
-def _chunks(file: IO[bytes] | BufferedIOBase) -> Iterator[bytes]:
-    return iter(partial(file.read, CHUNK_BYTES), b"")
-
-
-def peek(chunks: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
-    """Return the first chunk, and all chunks including the first."""
-    first = next(chunks, b"")
-    return first, chain([first] if first else [], chunks)
-
-
-class _DecoderLimitError(Exception):
-    """The data may be intact. The message says which command unpacks it."""
-
-
-@contextmanager
-def reporting_damage(name: str, packing: str) -> Iterator[None]:
-    """Turn the errors of the decompressors and archive readers into FileContentError."""
-    import zlib
-    from lzma import LZMAError
-    from tarfile import TarError
-    from zipfile import BadZipFile
-
-    try:
-        yield
-    except _DecoderLimitError as error:
-        raise UnsupportedPackingError(name, str(error)) from None
-    except (OSError, EOFError, zlib.error, LZMAError, TarError, BadZipFile, UnicodeError) as error:
-        if isinstance(error, LZMAError) and "unsupported" in str(error).lower():
-            raise UnsupportedPackingError(name, _XZ_OPTIONS) from None
-        if isinstance(error, OSError) and error.errno:  # gzip and bz2 raise theirs without one
-            raise
-        raise FileContentError(name, f"its {packing} data is truncated or damaged") from None
-
-
-def _decompressed(file: BufferedReader, packing: str) -> BufferedIOBase:
+def _decompressed(file: BufferedReader, name: str, packing: str) -> BufferedIOBase:
     import bz2
     import gzip
     import lzma
@@ -273,7 +212,7 @@ def _decompressed(file: BufferedReader, packing: str) -> BufferedIOBase:
         return bz2.BZ2File(file)
     if packing == "xz":
         return lzma.LZMAFile(file)
-    return chunk_reader(_from_zlib(file) if packing == "zlib" else _from_zstd(file))
+    return chunk_reader(_from_zlib(file) if packing == "zlib" else _from_zstd(file, name))
 
 
 def _from_zlib(file: BufferedReader) -> Iterator[bytes]:
@@ -288,7 +227,7 @@ def _from_zlib(file: BufferedReader) -> Iterator[bytes]:
         yield chunk
 
 
-def _from_zstd(file: BufferedReader) -> Iterator[bytes]:
+def _from_zstd(file: BufferedReader, name: str) -> Iterator[bytes]:
     from etcdscope.inputs import zstd
 
     latest = deque[bytes](maxlen=2)  # these have the header of a frame that is refused
@@ -298,13 +237,15 @@ def _from_zstd(file: BufferedReader) -> Iterator[bytes]:
         return chunk
 
     try:
-        yield from _chunks(zstd.ZstdFile(chunk_reader(map(remember, _chunks(file)))))
+        yield from chunks_of(zstd.ZstdFile(chunk_reader(map(remember, chunks_of(file)))))
     except zstd.ZstdError as error:
-        raise _zstd_failure(str(error), b"".join(latest)) from None
+        if advice := _zstd_advice(str(error), b"".join(latest)):
+            raise UnsupportedPackingError(name, advice) from None
+        raise
 
 
-def _zstd_failure(message: str, data: bytes) -> Exception:
-    """Tell damage from a frame that needs a dictionary, or a window above the usual 128 MiB."""
+def _zstd_advice(message: str, data: bytes) -> str:
+    """Return how to unpack a frame with a dictionary or a window above 128 MiB; "" for damage."""
     from etcdscope.inputs import zstd
 
     for header in data.split(zstd.MAGIC)[1:]:
@@ -316,50 +257,10 @@ def _zstd_failure(message: str, data: bytes) -> Exception:
             else:
                 window_log = 10 + (header[1] + 7) // 8
             if "too much memory" in message and window_log in _ZSTD_LONG_WINDOW_LOGS:
-                command = f"zstd -d --long={window_log}"
-                return _DecoderLimitError(
-                    f"its zstd window is too large; unpack it with `{command}`"
-                )
+                return f"its zstd window is too large; unpack it with `zstd -d --long={window_log}`"
             if "Dictionary mismatch" in message and frame.dictionary_id:
-                return _DecoderLimitError("it needs a dictionary; unpack it with `zstd -d -D FILE`")
-    return EOFError()
-
-
-@contextmanager
-def _zip_files(file: IO[bytes], name: str) -> Iterator[Iterator[ArchiveFile]]:
-    from zipfile import BadZipFile, ZipFile
-
-    if not file.seekable():
-        raise UnsupportedPackingError(name, "a zip archive cannot be piped; name the file")
-
-    def members(archive: ZipFile) -> Iterator[ArchiveFile]:
-        for entry in archive.infolist():
-            if entry.header_offset < 0:
-                raise BadZipFile
-            if not entry.filename.endswith("/") and not is_macos_metadata(entry.filename):
-                with archive.open(entry) as member:
-                    yield entry.filename, _chunks(member)
-
-    try:
-        with ZipFile(file) as archive:
-            yield members(archive)
-    except RuntimeError:
-        raise UnsupportedPackingError(name, ZIP_UNREADABLE) from None
-
-
-@contextmanager
-def _tar_files(content: Iterator[bytes]) -> Iterator[Iterator[ArchiveFile]]:
-    import tarfile
-
-    with tarfile.open(fileobj=chunk_reader(content), mode="r|") as archive:
-        files = (
-            (entry.name, archive.extractfile(entry))
-            for entry in archive
-            if entry.isfile() and not is_macos_metadata(entry.name)
-        )
-        yield ((path, _chunks(file)) for path, file in files if file)
-    for _ in content:  # the checksum of a .tar.gz is at its very end
-        pass
+                return "it needs a dictionary; unpack it with `zstd -d -D FILE`"
+    return ""
 
 
 def is_macos_metadata(name: str) -> bool:

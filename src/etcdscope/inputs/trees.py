@@ -1,31 +1,21 @@
-"""Walks the files of a folder or an archive, and of the archives in it, within fixed limits.
-
-A path in an archive is only a label: nothing is ever created under that name.
-"""
+"""Walks the files of a folder or an archive, and of the archives in it, within fixed limits."""
 
 import os
 import posixpath
 import stat
-import tarfile
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from functools import partial
-from io import BufferedReader, FileIO
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import IO, Final, NamedTuple, cast
-from zipfile import BadZipFile, ZipFile, ZipInfo
+from typing import Final, NamedTuple
 
+from etcdscope.inputs.archives import Entry, tar_entries, zip_entries
+from etcdscope.inputs.chunks import chunks_of, peek
 from etcdscope.inputs.errors import FileContentError, TemporarySpaceError, reason_of
 from etcdscope.inputs.packed import (
     ARCHIVES,
-    CHUNK_BYTES,
     HEAD_BYTES,
-    ZIP_UNREADABLE,
-    chunk_reader,
     decompressed_chunks,
     is_macos_metadata,
     packing_of,
-    peek,
-    reporting_damage,
     temporary_copy,
 )
 
@@ -35,10 +25,7 @@ Progress = Callable[[Iterator[bytes], str], Iterator[bytes]]
 MAX_UNPACKED_BYTES: Final = 32 * 2**30
 MAX_ENTRIES: Final = 200_000
 MAX_NESTING: Final = 3
-# tarfile reads an extended header into memory, and zipfile the list of all entries.
-_MAX_TAR_HEADER_BYTES, _MAX_ZIP_INDEX_BYTES = 2**20, 32 * 2**20
 ARCHIVE_SUFFIXES: Final = (".zip", ".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.bz2", ".tar.zst")
-_MAX_PATH_BYTES: Final = 4096
 _BROKEN_LINK: Final = "it is a link to a file that does not exist"
 _LINK_IN_ARCHIVE: Final = (
     "it is a link to a file that is not in the archive; pack the files themselves with `tar -h`"
@@ -124,7 +111,7 @@ class TreeWalk:
             with temporary_copy(self._counted(content)) as copy:
                 yield from self._zip(copy, prefix)
         else:
-            yield from self._tar(content, prefix)
+            yield from self._files(tar_entries(content, str(self._root), self._count), prefix)
 
     def _counted(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         for chunk in chunks:
@@ -160,105 +147,26 @@ class TreeWalk:
                 elif stat.S_ISDIR(mode) and not path.resolve().is_relative_to(root):
                     self.unreadable[label] = "it is a link to a folder; name that folder too"
 
-    def _note_links(self, links: Mapping[str, str], paths: Collection[str], prefix: str) -> None:
-        """List the links that lead out of an archive. The target of any other is read anyway."""
-        if not links:
-            return
-        present = {*paths, *links, *map(posixpath.dirname, paths)}
+    def _zip(self, path: Path, prefix: str) -> Iterator[TreeFile]:
+        with path.open("rb") as file:
+            for one in self._files(zip_entries(file, str(self._root), self._count), prefix):
+                yield one._replace(content=self._progress(one.content, ""))
+
+    def _files(self, entries: Iterator[Entry], prefix: str) -> Iterator[TreeFile]:
+        """Yield the regular files of an archive, and list the links that lead out of it."""
+        present, links = set[str](), dict[str, str]()
+        for entry in entries:
+            present |= {entry.path, posixpath.dirname(entry.path)}
+            if entry.content is not None:
+                yield TreeFile(prefix + entry.path, entry.content)
+            elif entry.link:
+                links[entry.path] = entry.link
         for link, target in links.items():
             resolved = posixpath.normpath(posixpath.join(posixpath.dirname(link), target))
             if resolved.lstrip("/") not in present:
                 self.unreadable[prefix + link] = _LINK_IN_ARCHIVE
 
-    def _zip(self, path: Path, prefix: str) -> Iterator[TreeFile]:
-        name = str(self._root)
-
-        def content(archive: ZipFile, entry: ZipInfo) -> Iterator[bytes]:
-            with reporting_damage(name, "zip"):
-                if entry.header_offset < 0:
-                    raise BadZipFile
-                try:
-                    yield from _chunks(archive.open(entry))
-                except RuntimeError:
-                    raise FileContentError(name, ZIP_UNREADABLE) from None
-
-        with reporting_damage(name, "zip"), _ZipReader(FileIO(path)) as file:
-            try:
-                archive = ZipFile(file)
-            except NotImplementedError:
-                raise FileContentError(name, ZIP_UNREADABLE) from None
-            entries = archive.infolist()
-            self._count(len(entries), sum(entry.file_size for entry in entries))
-            paths, links = list[str](), dict[str, str]()
-            for entry in entries:
-                label = entry.filename.replace("\\", "/")  # as PowerShell writes it
-                paths.append(label.rstrip("/"))
-                if stat.S_ISLNK(entry.external_attr >> 16):
-                    target = next(content(archive, entry), b"")[:_MAX_PATH_BYTES]
-                    links[label] = target.decode(errors="replace")
-                elif not label.endswith("/"):
-                    yield TreeFile(prefix + label, self._progress(content(archive, entry), ""))
-            self._note_links(links, paths, prefix)
-
-    def _tar(self, chunks: Iterator[bytes], prefix: str) -> Iterator[TreeFile]:
-        name = str(self._root)
-
-        def content(archive: tarfile.TarFile, entry: tarfile.TarInfo) -> Iterator[bytes]:
-            with reporting_damage(name, "tar"):
-                yield from _chunks(cast("IO[bytes]", archive.extractfile(entry)))
-
-        paths, links = list[str](), dict[str, str]()
-        stream = cast("IO[bytes]", _TarReader(chunks))
-        with reporting_damage(name, "tar"), tarfile.TarFile(fileobj=stream) as archive:
-            while entry := archive.next():
-                vars(archive)["members"].clear()  # tarfile would keep every header
-                self._count(1, max(entry.size, 0) + entry.offset_data - entry.offset)
-                paths.append(label := entry.name.removeprefix("./")[-_MAX_PATH_BYTES:])
-                if entry.isfile():
-                    yield TreeFile(prefix + label, content(archive, entry))
-                elif entry.issym() or entry.islnk():  # a hard link's target begins at the top
-                    links[label] = "/" * entry.islnk() + entry.linkname[:_MAX_PATH_BYTES]
-            # tarfile takes a damaged or missing header for the end, which has two blocks of zeros.
-            if stream.read(HEAD_BYTES) != bytes(HEAD_BYTES):
-                raise tarfile.ReadError
-        for chunk in chunks:  # the checksum of a .tar.gz is at its very end
-            self._count(0, len(chunk))
-        self._note_links(links, paths, prefix)
-
-
-class _TarReader:
-    """Lets tarfile skip forward in a stream. Its own stream mode copies each byte several times."""
-
-    def __init__(self, chunks: Iterator[bytes]) -> None:
-        self._file, self._position = chunk_reader(chunks), 0
-
-    def tell(self) -> int:
-        return self._position
-
-    def read(self, size: int) -> bytes:
-        if not 0 <= size <= _MAX_TAR_HEADER_BYTES:
-            raise tarfile.ReadError
-        data = self._file.read(size)
-        self._position += len(data)
-        return data
-
-    def seek(self, position: int) -> None:
-        while self._position != position:
-            if not self.read(min(position - self._position, CHUNK_BYTES)):
-                raise EOFError
-
-
-class _ZipReader(BufferedReader):
-    def read(self, size: int | None = -1, /) -> bytes:
-        if size and size > _MAX_ZIP_INDEX_BYTES:
-            raise LimitError(str(self.name), f"an index over {_MAX_ZIP_INDEX_BYTES >> 20} MiB")
-        return super().read(size)
-
 
 def _read(path: Path) -> Iterator[bytes]:
-    yield from _chunks(path.open("rb"))
-
-
-def _chunks(file: IO[bytes]) -> Iterator[bytes]:
-    with file:
-        yield from iter(partial(file.read, CHUNK_BYTES), b"")
+    with path.open("rb") as file:
+        yield from chunks_of(file)

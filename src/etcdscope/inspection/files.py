@@ -113,7 +113,7 @@ def _in_archive(path: str, stack: ExitStack) -> list[MemberFiles]:
     folders = defaultdict[PurePosixPath, dict[str, Path]](dict)
     with expand_path(path).open("rb") as file, closing(archive_files(file, path)) as entries:
         for name, chunks in entries:
-            entry = PurePosixPath(name.replace("\\", "/"))
+            entry = PurePosixPath(name)
             if entry.parent.name in _FOLDERS and _is_data_file(entry.name):
                 folders[entry.parent][entry.name] = stack.enter_context(temporary_copy(chunks))
     members = sorted({folder.parent for folder in folders})

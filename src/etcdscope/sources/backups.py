@@ -34,8 +34,9 @@ from etcdscope.etcd.snapshot_marks import (
 from etcdscope.etcd.snapshot_summary import CHANGED, sha256_of, summary_beside
 from etcdscope.etcd.stored_revisions import revisions_of
 from etcdscope.inputs.age import Identities, decrypted
+from etcdscope.inputs.chunks import CHUNK_BYTES
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
-from etcdscope.inputs.packed import CHUNK_BYTES, HEAD_BYTES, packing_of
+from etcdscope.inputs.packed import HEAD_BYTES, packing_of
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from etcdscope.etcd.logs.files import chunks
-from etcdscope.inputs.packed import CHUNK_BYTES
+from etcdscope.inputs.chunks import CHUNK_BYTES
 
 TEXT = "took 14.4µs\n" * (CHUNK_BYTES // 8)
 PACKERS: list[Callable[[bytes], bytes]] = [gzip.compress, lzma.compress, bz2.compress]

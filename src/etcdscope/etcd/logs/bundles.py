@@ -22,8 +22,9 @@ from etcdscope.etcd.logs.layouts import (
     member_of,
     platform_at,
 )
+from etcdscope.inputs.chunks import CHUNK_BYTES, peek
 from etcdscope.inputs.errors import FileContentError, TemporarySpaceError, reason_of
-from etcdscope.inputs.packed import CHUNK_BYTES, peek, write_temporary
+from etcdscope.inputs.packed import write_temporary
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.trees import LimitError, Progress, TreeFile, TreeWalk
 

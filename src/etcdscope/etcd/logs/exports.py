@@ -15,7 +15,7 @@ from typing import Final
 
 from etcdscope.etcd.logs.times import iso_time
 from etcdscope.etcd.logs.wrappings import MESSAGE_KEYS, parse
-from etcdscope.inputs.packed import CHUNK_BYTES, chunk_reader
+from etcdscope.inputs.chunks import CHUNK_BYTES, chunk_reader
 from etcdscope.model.text.regex import regex
 
 _HEAD_BYTES: Final = 16 * 1024  # enough to detect the format

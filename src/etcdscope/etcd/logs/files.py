@@ -8,13 +8,12 @@ from contextlib import ExitStack, suppress
 from io import BufferedReader
 from typing import Final
 
+from etcdscope.inputs.chunks import CHUNK_BYTES, peek
 from etcdscope.inputs.errors import FileContentError
 from etcdscope.inputs.packed import (
-    CHUNK_BYTES,
     decompressed_chunks,
     is_archive,
     packing_of,
-    peek,
     temporary_copy,
     unpacked_chunks,
 )

@@ -10,7 +10,7 @@ from operator import itemgetter
 from typing import Final
 
 from etcdscope.etcd.logs.files import first_timestamp
-from etcdscope.inputs.packed import CHUNK_BYTES, chunk_reader
+from etcdscope.inputs.chunks import CHUNK_BYTES, chunk_reader
 from etcdscope.model.text.regex import regex
 
 _HEAD_BYTES: Final = 1024
