@@ -22,6 +22,7 @@ from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.model.values.keyspace_change import difference
 from etcdscope.surfaces.registry.objects import diff_object, registry_object
 from etcdscope.surfaces.tui.app import Top, show
+from etcdscope.surfaces.tui.detail_screens import IncidentScreen
 from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
 from etcdscope.surfaces.tui.rows import Rows
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
@@ -404,6 +405,18 @@ async def test_a_resolved_incident_has_the_steps_of_its_worst_moment():
         assert "steps at that time" in text(app)
         assert "iotop" in text(app)
         assert "Delete the data." not in text(app)
+
+
+async def test_the_runbook_is_selected_before_the_first_frame():
+    timeline = troubled()
+    async with opened(timeline) as (app, _):
+        screen = IncidentScreen(timeline, states.SLOW_DISK.id, runbook=True)
+        with app.batch_update():  # no frame is drawn meanwhile
+            await app.push_screen(screen)
+            body = screen.query_one("#body", Rows)
+
+            assert body.scroll_offset.y > 0
+            assert "move-leader" in body.key
 
 
 # --- terminals that can do less ------------------------------------------------------------------

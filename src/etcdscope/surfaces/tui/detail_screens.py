@@ -76,10 +76,10 @@ class IncidentScreen(Commands):
         return pages.incident(cursor, found, self.width)
 
     def on_mount(self) -> None:
-        """Show the page, and scroll to the runbook if requested."""
+        """Scroll before the first frame, so that the next key already acts on the runbook."""
         super().on_mount()
         if self._runbook:
-            self.call_after_refresh(self.action_runbook)
+            self.action_runbook()
 
     def action_runbook(self) -> None:
         body = self.query_one("#body", SelectableRows)
@@ -88,7 +88,7 @@ class IncidentScreen(Commands):
             self.top.notify_briefly("This incident has no runbook.")
             return
         commands = [r.key for r in body.rows[at:] if r.key]
-        body.scroll_to(y=at, animate=False)
+        body.scroll_to(y=at, animate=False, force=True)  # it may have no size yet
         if commands:
             body.pick(commands[0], follow=False)
 
