@@ -110,7 +110,6 @@ def test_no_words_are_a_call_for_help(capsys: pytest.CaptureFixture[str]) -> Non
         (["watch", "--endpoints", "host"], 64, "host has no port; use host:2379."),
         (["check", "--cacert", "/nope"], 3, "no such file"),
         (["check", "--for", "soon"], 3, "use 10s or 1m30s"),
-        (["watch", "--live"], 64, "top needs a full-screen terminal"),
         (["serve", "--webhook", "nowhere"], 64, "write http(s)://host:port"),
         (["replay", "/nope"], 64, "/nope does not exist"),
         (["replay", "/nope", "--html", "a.html"], 64, "--html works only with --prometheus"),

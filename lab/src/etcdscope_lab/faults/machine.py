@@ -57,7 +57,6 @@ def _only(member: LabMember, files: str) -> Sequence[str]:
         "wal": sorted((member.data_dir / "member" / "wal").glob("*.wal")),
         "db": [member.data_dir / "member" / "snap" / "db"],
     }
-    named["backend"] = named["db"]  # its earlier name
     if files not in named:
         raise LabError(f"files={files}: write all, wal or db")
     return [word for path in named[files] for word in ("-P", str(path))]

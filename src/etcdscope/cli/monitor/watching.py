@@ -22,7 +22,6 @@ from etcdscope.cli.flags.storage_flags import Data as Data  # noqa: PLC0414
 from etcdscope.cli.flags.storage_flags import Record as Record  # noqa: PLC0414
 from etcdscope.cli.fleet import examine_all
 from etcdscope.cli.monitor.checking import check_with_progress, print_verdict, print_verdicts
-from etcdscope.cli.monitor.top import top
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import notice
 from etcdscope.etcd.errors import SettingsError
@@ -143,7 +142,6 @@ def check(
 def watch(
     *,
     json: Json = False,
-    live: Annotated[bool, Parameter(show=False, negative="")] = False,
     data_dir: Data = None,
     record: Record = None,
     shard: Shard = None,
@@ -156,18 +154,6 @@ def watch(
     from etcdscope.app.live import watch as watch_clusters
     from etcdscope.model.text.formatting import host
 
-    if live:
-        notice("watch --live is deprecated; use etcdscope top.")
-        if shard:
-            raise SettingsError("--shard cannot be combined with --live.")
-        return top(
-            data_dir=data_dir,
-            record=record,
-            prometheus=prometheus,
-            cluster=cluster,
-            debug_pod=debug_pod,
-            output=output,
-        )
     output.open_log()
     settings, notices = settings_of(cluster, data_dir=data_dir, record=record, fleet=True)
     settings = through(prometheus, cluster, debug_pod.allowed(settings), shard=shard)

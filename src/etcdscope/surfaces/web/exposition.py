@@ -11,7 +11,6 @@ from prometheus_client.metrics_core import (
     GaugeMetricFamily,
     InfoMetricFamily,
     Metric,
-    UnknownMetricFamily,
 )
 from prometheus_client.registry import Collector
 
@@ -43,7 +42,7 @@ def exposition(
     ``states``: by the cluster's name.
     """
     encode, content_type = choose_encoder(accept)
-    return encode(_Agent(states, "openmetrics" in content_type, availability or {})), content_type
+    return encode(_Agent(states, availability or {})), content_type
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +50,6 @@ class _Agent(Collector):
     """All clusters at one moment."""
 
     states: Mapping[str, State]
-    openmetrics: bool
     availability: Availabilities
 
     def collect(self) -> Iterator[Metric]:
@@ -85,7 +83,7 @@ class _Agent(Collector):
             ),
         )
         yield from _own_health(self.states.values())
-        yield from _dropped(self.states.values(), openmetrics=self.openmetrics)
+        yield _dropped(self.states.values())
         yield from PROCESS_COLLECTOR.collect()
 
 
@@ -261,17 +259,13 @@ def _own_health(states: Iterable[State]) -> Iterator[Metric]:
     )
 
 
-def _dropped(states: Iterable[State], *, openmetrics: bool) -> Iterator[Metric]:
-    """Yield the counter, and the same value under its deprecated name.
-
-    In OpenMetrics a counter ``x_total`` also reserves the name ``x``, so there it has no type.
-    """
-    rows, name = [*_worst(states, SINK_DROPPED)], "etcdscope_sink_dropped_total"
-    family = UnknownMetricFamily if openmetrics else CounterMetricFamily
-    help_text = "Notifications that a receiver will never get."
-    yield _with_series(family(name, help_text, labels=("sink",)), rows)
-    if rows:
-        yield _gauge("etcdscope_sink_dropped", f"Deprecated: use {name}.", ("sink",), rows)
+def _dropped(states: Iterable[State]) -> Metric:
+    family = CounterMetricFamily(
+        "etcdscope_sink_dropped_total",
+        "Notifications that a receiver will never get.",
+        labels=("sink",),
+    )
+    return _with_series(family, _worst(states, SINK_DROPPED))
 
 
 def _worst(states: Iterable[State], signal: Signal) -> Rows:
@@ -290,9 +284,7 @@ def _gauge(name: str, help_text: str, labels: tuple[str, ...], rows: Rows) -> Me
     return _with_series(GaugeMetricFamily(name, help_text, labels=labels), rows)
 
 
-def _with_series(
-    family: GaugeMetricFamily | CounterMetricFamily | UnknownMetricFamily, rows: Rows
-) -> Metric:
+def _with_series(family: GaugeMetricFamily | CounterMetricFamily, rows: Rows) -> Metric:
     """Add each series once: Prometheus rejects a whole scrape because of one duplicate."""
     for labels, value in dict(rows).items():
         # People read it with curl.
