@@ -147,12 +147,12 @@ async def test_an_agent_shows_the_result_also_after_a_restart(lab, tmp_path):
             if not restarted:
                 ran = await run("bench", *access(lab), *BRIEF, "--agent", served.url)
                 assert ran.code == 0, ran.told
-            tiles.append((await served.ask("/clusters/default"))["promises"][2])
+            tiles.append((await served.ask("/clusters/default"))["bench"])
             await served.run.end()
 
     assert tiles[0] == tiles[1]
-    assert tiles[0]["kept"] == "yes"
-    assert tiles[0]["say"].startswith(f"{ran.json['summary']} Measured on 20")
+    assert tiles[0]["verdict"] == "pass"
+    assert tiles[0]["summary"] == ran.json["summary"]
 
 
 async def test_an_alarm_or_a_missing_voter_prevents_the_run():

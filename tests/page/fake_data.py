@@ -165,13 +165,16 @@ class Cluster:
             "leader": None if blind else self.rows[self.leader]["id"],
             "leader_since": None if blind else self.now - 86_400 * 3,
             "term": None if blind else self.term,
-            "version": "3.5.30",
             "versions": ["3.5.30"],
             "backup": {"state": "not-monitored"},
             "db_size": 1_288_490_188,
             "db_in_use": 998_490_188,
             "quota": QUOTA,
-            "quota_full": {"early": self.now + 86_400 * 9, "late": self.now + 86_400 * 12}
+            "quota_full": {
+                "early": self.now + 86_400 * 9,
+                "likely": self.now + 86_400 * 10,
+                "late": self.now + 86_400 * 12,
+            }
             if self.level == "warning" or self.trouble
             else None,
             "latency": [0.004 + 0.003 * abs(math.sin(i / 3)) for i in range(60)],
@@ -230,16 +233,7 @@ class Cluster:
             "incidents": [one for one in self.incidents if "until" not in one],
             "planned": [],
             "blind_spots": self.spots(),
-            "promises": [
-                {"id": "simple", "kept": "yes", "say": "3 voters of one version"},
-                {"id": "secure", "kept": "yes", "say": "TLS; certificates last 61 d"},
-                {
-                    "id": "fast",
-                    "kept": "no" if self.trouble else "unknown",
-                    "say": "m1 waits 412 ms for its disk" if self.trouble else "not measured here",
-                },
-                {"id": "reliable", "kept": "yes", "say": "Tolerates the failure of 1 voter."},
-            ],
+            "bench": None,
             "forecast": None,
             "quorum_say": "Quorum: 3 of 3 voters healthy, 2 needed. Tolerates 1 more failure.",
             "as_of": None,

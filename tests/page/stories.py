@@ -18,7 +18,7 @@ def slow_disk(cluster: Cluster, since: float, until: float | None = None) -> Jso
         "confidence": 0.94,
         "since": iso(since),
         **(
-            {}
+            {"urgency": 3}
             if until is None
             else {
                 "until": iso(until),
@@ -115,6 +115,7 @@ def followed(cluster: Cluster, incident: Json) -> Json:
     return {
         "incident": incident,
         "story": story,
+        "evidence_text": [one.get("says", "WAL fsync of m1: 412 ms") for one in evidence],
         "charts": [
             {"chart": "wal-fsync-p99", "from": since - 60, "to": end + 30},
             {"chart": "proposals-pending", "from": since - 60, "to": end + 30},

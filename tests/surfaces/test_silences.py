@@ -3,7 +3,6 @@
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import aiohttp
-import msgspec
 import pytest
 from tests.sinks.fakes import AT, FakeClock
 
@@ -14,7 +13,6 @@ from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.web.control import AgentControl
 from etcdscope.surfaces.web.server import serving
-from etcdscope.surfaces.web.silences import NewSilence
 
 NEW = {"matchers": ["cluster=prod"], "seconds": 60, "comment": "work"}
 WRITER = {"Authorization": "Bearer write"}
@@ -129,9 +127,3 @@ async def test_a_recurring_silence_is_listed_with_its_next_window():
     assert (one["state"], one["recurrence"]) == ("pending", recurrence | {"until": None})
     assert moment(one["starts_at"]) == "2026-11-22T21:00:00.000Z"
     assert moment(one["ends_at"]) == "2026-11-23T05:00:00.000Z"
-
-
-def test_a_single_silence_is_sent_without_the_fields_that_older_agents_refuse():
-    sent = msgspec.to_builtins(msgspec.convert(NEW, NewSilence))
-
-    assert sent.keys() == NEW.keys()

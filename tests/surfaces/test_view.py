@@ -1,6 +1,5 @@
 """What is shown of a cluster: from a state that the real step made, as plain values."""
 
-from collections.abc import Mapping
 from typing import Any
 
 import msgspec
@@ -24,6 +23,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.verdict import verdict as verdict_of
+from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import EventKind, Incident, Level, Verdict
 from etcdscope.model.reading import Observation
@@ -60,7 +60,7 @@ def test_summary_of_a_cluster() -> None:
 
     assert (row.level, row.margin, row.voters, row.quorum) == ("ok", 1, 3, 2)
     assert row.headline.startswith("Healthy: 3 of 3 members up, leader m2.")
-    assert (row.leader, row.term, row.version) == (LEADS, 14, "3.5.30")
+    assert (row.leader, row.term, row.versions) == (LEADS, 14, ("3.5.30",))
     assert [(m.name, m.mark, m.role) for m in row.members] == [
         ("m1", 0, "follower"), ("m2", 1, "leader"), ("m3", 2, "follower"),
     ]  # fmt: skip
@@ -131,7 +131,7 @@ def test_views_before_the_first_evaluation() -> None:
     assert nothing.summary().level == "unknown"
     assert nothing.summary().headline == "No data yet."
     assert nothing.whole().quorum_say == "The number of members is unknown."
-    assert {p.kept for p in nothing.whole().promises} == {"unknown"}
+    assert nothing.whole().bench is None
 
 
 def test_headline_of_a_cluster_that_cannot_be_monitored() -> None:
@@ -244,70 +244,27 @@ def test_links_of_an_unreachable_member_are_unknown() -> None:
     assert {one.state for one in links(later)} == {"unknown"}
 
 
-# --- promises --------------------------------------------------------------------------------
+# --- the whole cluster ---------------------------------------------------------------------------
 
 
-def kept(state: State) -> Mapping[str, str]:
-    return {one.id: one.kept for one in presenter(state).whole().promises}
+def test_a_load_test_is_shown_only_for_its_cluster_id_and_from_its_time_on():
+    shown = presenter(WELL)
+    record = BenchRecord(BEGAN, WELL.verdict.cluster, "pass", "Sustains 500 writes a second.")
+    shown.watched.bench_records.keep(shown.watched.key, record)
 
-
-def test_promises() -> None:
-    # Plain HTTP between machines is not secure, and load says nothing about what it could do.
-    assert kept(WELL) == {"simple": "yes", "secure": "no", "fast": "unknown", "reliable": "yes"}
-
-
-def test_promises_name_members_in_order() -> None:
-    assert WELL.verdict
-    members = sorted(WELL.verdict.members, key=lambda member: member.name, reverse=True)
-    silent = tuple(replace(member, reachable=False) for member in members)
-    state = replace(WELL, verdict=replace(WELL.verdict, members=silent))
-
-    simple, secure, *_ = presenter(state).whole().promises
-
-    assert simple.say == "m1, m2 and m3 do not respond."
-    assert secure.say == "No TLS for clients of m1, m2 and m3."
-
-
-def test_lost_voter_breaks_the_promise_of_reliability() -> None:
-    assert WELL.verdict
-    less = replace(WELL, verdict=replace(WELL.verdict, margin=0))
-
-    assert kept(less)["reliable"] == "no"
+    assert shown.whole().bench == shown.whole(as_of=BEGAN).bench == record
+    assert shown.whole(as_of=BEGAN - 1).bench is None
+    assert shown.whole(replace(WELL, verdict=replace(WELL.verdict, cluster="f0"))).bench is None
 
 
 FROZEN = incident("member-frozen", Subject.member("a1"), Severity.WARNING, "m1 is frozen")
 NOSPACE = incident("quota-exhausted", CLUSTER, Severity.CRITICAL, "The cluster refuses writes")
 
 
-@pytest.mark.parametrize(
-    ("incidents", "level", "broken"),
-    [
-        pytest.param([FROZEN], Level.WARNING, "simple", id="frozen, but reachable a moment ago"),
-        pytest.param([NOSPACE], Level.CRITICAL, "reliable", id="NOSPACE"),
-        pytest.param([], Level.UNKNOWN, "secure", id="unknown"),
-    ],
-)
-def test_no_promise_is_kept_by_a_cluster_that_does_not_work(incidents, level, broken):
-    verdict = with_condition(WELL.verdict, "a1", "frozen" if FROZEN in incidents else "serving")
-    state = replace(troubled(*incidents), verdict=replace(verdict, level=level))
-
-    assert "yes" not in kept(state).values()
-    assert kept(state)[broken] == "no"
-
-
-def test_no_promise_is_kept_between_a_freeze_and_its_incident():
-    state = WELL
-    for at in (BEGAN + 30.6, BEGAN + 31.15):
-        state, _ = step(state, readings(at, 31, without="a1"), at)
-
-    assert not state.incidents
-    assert "yes" not in kept(state).values()
-
-
 def test_a_cluster_that_cannot_be_monitored_has_no_current_figures():
     whole = presenter(trouble=lambda: "no such name").whole()
 
-    assert {one.kept for one in whole.promises} == {"unknown"}
+    assert {sign.state for sign in whole.vital_signs} == {"unknown"}
     assert (whole.margin, whole.traffic) == (None, TrafficObject())
 
 

@@ -186,11 +186,10 @@ def _counts(checks: Sequence[AuditCheck]) -> str:
 
 
 def _failed(line: AuditLine, section: AuditSection) -> AuditCheck:
-    """A newer agent may send a rule that this version lacks."""
     return AuditCheck(
         id=line.id,
         cis="",
-        title=ALL_RULES[line.id].title if line.id in ALL_RULES else line.id,
+        title=ALL_RULES[line.id].title,
         status="fail",
         member=line.member,
         evidence=line.value.rstrip("."),

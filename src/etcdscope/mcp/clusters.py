@@ -15,16 +15,17 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.public.contract import BackupObject, CheckObject, IncidentLine, VerdictWord
 from etcdscope.model.public.period import PeriodAnswer
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.surfaces.cluster_facts import distinct_versions
 from etcdscope.surfaces.tui.attached import AgentClient, AgentError
 from etcdscope.surfaces.view.handle import ONLY
-from etcdscope.surfaces.view.shapes import IncidentsObject, StoryObject
+from etcdscope.surfaces.view.shapes import ClustersObject, IncidentsObject, StoryObject
+from etcdscope.surfaces.web.same_version import UNLIKE_THIS_VERSION
 
 # More checks at once would delay each other, and a tool call must return within seconds.
 _MAX_CHECKED: Final = 20
 _YEAR_SECONDS: Final = 366 * 86_400.0
 _UNKNOWN_INCIDENT: Final = "The agent has no such incident; pass an ID from list_incidents."
-_OLDER_AGENT: Final = "This agent cannot answer that yet; upgrade it, or call list_incidents."
 _Shape = TypeVar("_Shape")
 
 
@@ -37,10 +38,6 @@ class ClusterListing(Struct, frozen=True):
     labels: dict[str, str]
     versions: tuple[str, ...] = ()
     backup: BackupObject | None = None
-
-
-class _Listings(Struct):
-    clusters: list[ClusterListing]
 
 
 class _Refusal(Struct):
@@ -62,7 +59,8 @@ class AgentClusters:
         self._client = client
 
     async def listings(self) -> Sequence[ClusterListing]:
-        return (await self._get("/clusters", _Listings)).clusters
+        listed = await self._get("/clusters", ClustersObject)
+        return [reshape(ClusterListing, one) for one in listed.clusters]
 
     async def check(self, cluster: str) -> CheckObject:
         return await self._get(f"{await self._path(cluster)}/check", CheckObject)
@@ -78,7 +76,7 @@ class AgentClusters:
         """Without an ``end``, the answer covers the minutes around ``begin``."""
         times = {"time": begin} if end is None else {"from": begin, "to": end}
         path = f"{await self._path(cluster)}/period?{urlencode({**times, 'timezone': timezone})}"
-        return await self._get(path, PeriodAnswer, not_found=_OLDER_AGENT)
+        return await self._get(path, PeriodAnswer)
 
     async def story(self, cluster: str, incident: str) -> StoryObject:
         """``incident``: as in `report`, an id, a cause for its latest incident, or "last"."""
@@ -108,7 +106,7 @@ class AgentClusters:
             reason = f"The etcdscope agent at {url} is unreachable ({error.failure.value})."
             reason += " The state of etcd is unknown."
         except msgspec.DecodeError:
-            reason = f"{url} does not respond like an etcdscope agent."
+            reason = f"{url} {UNLIKE_THIS_VERSION}."
         raise AgentError(reason)
 
 

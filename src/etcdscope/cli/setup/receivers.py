@@ -109,10 +109,6 @@ async def _ask_agent(agent: AgentFlags, name: str | None, seconds: float) -> lis
         except Refusal as refusal:
             if refusal.status == HTTPStatus.BAD_REQUEST:
                 raise SettingsError(str(refusal)) from None
-            if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
-                raise Refusal(
-                    refusal.status, "The agent needs a newer etcdscope for this."
-                ) from None
             raise
     return [*response.replies]
 

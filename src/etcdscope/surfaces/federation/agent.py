@@ -18,6 +18,11 @@ from etcdscope.model.text.formatting import size
 from etcdscope.surfaces.federation.parsing import MeteredConnector
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.generated_token import CHALLENGE_HEADER, find_token
+from etcdscope.surfaces.web.same_version import (
+    OTHER_VERSION_STATUS,
+    UNLIKE_THIS_VERSION,
+    USER_AGENT,
+)
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -144,7 +149,8 @@ class RemoteAgent:
         self, verb: str, path: str, headers: Mapping[str, str] | None = None, body: bytes = b""
     ) -> aiohttp.ClientResponse:
         """Send a request. ``path``: with its query. Errors: ``RemoteAgentError``, ``OSError``."""
-        url, sent = URL(self.address.url + path, encoded=True), dict(headers or {})
+        url = URL(self.address.url + path, encoded=True)
+        sent = {**(headers or {}), "User-Agent": USER_AGENT}
         if token := self.address.token:
             sent["Authorization"] = f"Bearer {token}"
         if self.address.finds_token:
@@ -167,6 +173,9 @@ class RemoteAgent:
         if answer.status == HTTPStatus.UNAUTHORIZED:
             answer.release()
             raise RemoteAgentError(f"rejects the token from {self.address.option}")
+        if answer.status == OTHER_VERSION_STATUS:
+            answer.release()
+            raise RemoteAgentError(UNLIKE_THIS_VERSION)
         return answer
 
     def reason(self, error: Exception) -> str:
@@ -180,7 +189,7 @@ class RemoteAgent:
         elif isinstance(error, aiohttp.ServerFingerprintMismatch):
             error = RemoteAgentError("does not have the certificate of --listen-cert")
         elif isinstance(error, MALFORMED):
-            error = RemoteAgentError("does not respond like etcdscope")
+            error = RemoteAgentError(UNLIKE_THIS_VERSION)
         if isinstance(error, RemoteAgentError):
             return f"{self.address.name} {error}"
         reason = to_etcd_error(error, self.address.name).detail.partition(";")[0].rstrip(".")

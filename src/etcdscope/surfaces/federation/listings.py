@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable
-from http import HTTPStatus
 from typing import TypeVar
 from urllib.parse import urlencode
 
@@ -108,9 +107,4 @@ async def _ask_all(
 async def _ask(agent: RemoteAgent, path: str, shape: type[Listing]) -> Listing:
     if agent.trouble:
         raise Refusal(503, f"{agent.address.name}: {agent.trouble}")
-    try:
-        return await agent.call("GET", path, None, shape)
-    except Refusal as refusal:
-        if refusal.status == HTTPStatus.NOT_FOUND:
-            raise Refusal(503, f"{agent.address.name} needs a newer etcdscope for this.") from None
-        raise
+    return await agent.call("GET", path, None, shape)

@@ -26,7 +26,8 @@ from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 from etcdscope.surfaces.view.handle import ONLY
-from etcdscope.surfaces.view.shapes import IncidentsObject, TrafficObject
+from etcdscope.surfaces.view.shapes import ClustersObject, IncidentsObject, TrafficObject
+from etcdscope.surfaces.web.same_version import UNLIKE_THIS_VERSION, USER_AGENT
 
 INTERVAL: Final = 1.0  # seconds
 TRAFFIC_INTERVAL: Final = 5.0  # as often as the agent scrapes
@@ -54,7 +55,9 @@ class AgentClient:
 
     async def get(self, path: str) -> HttpAnswer:
         """Send a request. Errors: ``AgentError``; ``EtcdError`` if the agent cannot be reached."""
-        headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        headers = {"User-Agent": USER_AGENT}
+        if self.token:
+            headers["Authorization"] = f"Bearer {self.token}"
         try:
             async with asyncio.timeout(TIMEOUT):
                 answer = await self.http.get(
@@ -118,7 +121,7 @@ class AgentClient:
         return sorted(events, key=lambda event: event.at)
 
     async def _traffic(self, name: str) -> TrafficObject | None:
-        """Return None from an agent that is too old to have this route."""
+        """Return None for a refusal. The request for the state then reports its reason."""
         answer = await self.get(f"{self.clusters[name]}/traffic")
         if answer.status != HTTPStatus.OK:
             return None
@@ -158,15 +161,15 @@ async def agent(url: str, token: str = "") -> AsyncIterator[AgentClient]:
 
 
 def _clusters(url: str, answer: HttpAnswer) -> dict[str, str]:
+    if answer.status != HTTPStatus.OK:
+        raise AgentError(f"--agent {url}: {_refusal(answer)}")
     try:
-        rows = json.loads(answer.body)["clusters"]
-        keys = {row["name"]: str(row["key"]) for row in rows}
-    except (ValueError, KeyError, TypeError):
-        keys = {}
-    if answer.status != HTTPStatus.OK or not keys:
-        raise AgentError(
-            f"--agent {url} is not an etcdscope agent: it responds with {answer.status}."
-        )
+        listed = msgspec.json.decode(answer.body, type=ClustersObject).clusters
+    except ValueError:
+        raise AgentError(f"--agent {url} {UNLIKE_THIS_VERSION}.") from None
+    keys = {one.name: one.key for one in listed}
+    if not keys:
+        raise AgentError(f"--agent {url} monitors no cluster.")
     if [*keys.values()] == [ONLY]:  # the default key, not a name
         keys = {"": ONLY}
     return {name: f"/clusters/{quote(key, safe='')}" for name, key in keys.items()}

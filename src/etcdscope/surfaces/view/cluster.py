@@ -12,6 +12,7 @@ from etcdscope.detect.facts.database import (
 )
 from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.diagnose.step import State
+from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Incident, MemberState, Verdict, needing_attention
 from etcdscope.model.incident_labels import AGENT_CAUSES, of_the_cluster
@@ -34,7 +35,6 @@ from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_lines import incident_line
 from etcdscope.surfaces.view.leadership import Leadership, leadership
 from etcdscope.surfaces.view.members import chips, links, members
-from etcdscope.surfaces.view.promises import promises
 from etcdscope.surfaces.view.shapes import (
     AgentFailureObject,
     ClusterView,
@@ -111,7 +111,6 @@ class ClusterPresenter:
     ) -> ClusterView:
         """Return all data of the cluster, now or ``as_of`` a past time."""
         state = state or self.watched.state()
-        bench = self.watched.bench_records.get(self.watched.key)
         return ClusterView(
             **self._common(state, past=as_of is not None),
             members=members(state),
@@ -123,16 +122,19 @@ class ClusterPresenter:
             incidents=incident_lines(i for i in state.incidents if i.cause not in PLANNED),
             planned=incident_lines(i for i in state.incidents if i.cause in PLANNED),
             blind_spots=blind_spot_lines(state),
-            promises=promises(
-                state,
-                bench if bench and bench.at <= (as_of or bench.at) else None,
-                observed=as_of is not None or not self.watched.trouble(),
-            ),
+            bench=self._bench(state.verdict, as_of),
             forecast=forecast(state) if as_of is not None else self._forecast,
             quorum_say=quorum_say(state.verdict),
             as_of=as_of,
             rebuilt_from=rebuilt_from,
         )
+
+    def _bench(self, verdict: Verdict | None, as_of: float | None) -> BenchRecord | None:
+        """Return the published result, unless it is of another cluster id or a later time."""
+        record = self.watched.bench_records.get(self.watched.key)
+        if record is None or verdict is None or record.cluster_id != verdict.cluster:
+            return None
+        return record if as_of is None or record.at <= as_of else None
 
     def _vital_signs(self, state: State, *, past: bool = False) -> tuple[VitalSign, ...]:
         signs = state.verdict.vital_signs if state.verdict else ()
@@ -173,7 +175,6 @@ class ClusterPresenter:
             "leader_since": leads and leads.since,
             "election_observed": bool(leads and leads.election_observed),
             "term": verdict.term if verdict else None,
-            "version": (verdict.version if verdict else "") or None,
             "versions": versions_of(verdict),
             "backup": None if trouble else backup_object(verdict),
             "db_size": largest.db_bytes if largest else None,

@@ -128,12 +128,12 @@ def _member(
         )
         if seen.reachable
         else None,
-        certificate_ends=min(certificate_ends(window, seen.id), default=None),
+        certificate_ends=min(_certificate_ends(window, seen.id), default=None),
         sources=dict(_sources(window, seen.id)) if sources else {},
     )
 
 
-def certificate_ends(window: Window, member: str) -> list[float]:
+def _certificate_ends(window: Window, member: str) -> list[float]:
     """Return when each certificate of a member expires, in unix seconds."""
     ports = window.keys(member, signals.CERTIFICATE_END)
     ends = (window.number(member, signals.CERTIFICATE_END, port) for port in ports)

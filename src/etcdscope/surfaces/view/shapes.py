@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from etcdscope.audit.review.lines import AuditSection
+from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.high_value import HighValue
 from etcdscope.model.public.contract import (
     BackupObject,
@@ -59,7 +60,7 @@ class QuotaFullObject(Struct, frozen=True, kw_only=True):
 
     early: float
     late: float
-    likely: float | None = None
+    likely: float
 
 
 class ChipObject(Struct, frozen=True, kw_only=True):
@@ -144,19 +145,18 @@ class ClusterFields(Struct, frozen=True, kw_only=True):
     leader: str | None
     leader_since: float | None
     term: int | None
-    version: str | None
     db_size: int | None
     db_in_use: int | None
     quota: int | None
     quota_full: QuotaFullObject | None
     latency: tuple[float | None, ...]
     judged_at: float | None
-    former_names: tuple[str, ...] = ()
-    headline_incident: HeadlineIncidentObject | None = None
-    versions: tuple[str, ...] = ()
-    backup: BackupObject | None = None
-    election_observed: bool = False
-    agent_failures: tuple[AgentFailureObject, ...] = ()
+    former_names: tuple[str, ...]
+    headline_incident: HeadlineIncidentObject | None
+    versions: tuple[str, ...]
+    backup: BackupObject | None
+    election_observed: bool
+    agent_failures: tuple[AgentFailureObject, ...]
 
 
 class SummaryObject(ClusterFields, frozen=True, kw_only=True):
@@ -168,7 +168,7 @@ class SummaryObject(ClusterFields, frozen=True, kw_only=True):
     members: tuple[ChipObject, ...]
     incidents: CountsObject
     blind_spots: int
-    audit: tuple[AuditSection, ...] = ()
+    audit: tuple[AuditSection, ...]
 
 
 class SourceObject(Struct, frozen=True, kw_only=True):
@@ -224,14 +224,6 @@ class LinkView(Struct, frozen=True, kw_only=True):
     progress: ProgressWord | None
 
 
-class PromiseObject(Struct, frozen=True, kw_only=True):
-    """One of etcd's four promises, and whether this cluster keeps it."""
-
-    id: Literal["simple", "secure", "fast", "reliable"]
-    kept: Literal["yes", "no", "unknown"]
-    say: str
-
-
 class ForecastObject(Struct, frozen=True, kw_only=True):
     """When a member's database reaches its quota at the current growth rate.
 
@@ -261,7 +253,11 @@ class LiveObject(ClusterFields, frozen=True, kw_only=True):
 
 
 class ClusterView(ClusterFields, frozen=True, kw_only=True):
-    """One cluster with all data. ``as_of``, ``rebuilt_from``: only for a past state."""
+    """One cluster with all data.
+
+    ``bench``: the last published result of ``etcdscope bench``.
+    ``as_of``, ``rebuilt_from``: only for a past state.
+    """
 
     members: tuple[MemberView, ...]
     links: tuple[LinkView, ...]
@@ -269,7 +265,7 @@ class ClusterView(ClusterFields, frozen=True, kw_only=True):
     incidents: tuple[IncidentLine, ...]
     planned: tuple[IncidentLine, ...]
     blind_spots: tuple[BlindSpotLine, ...]
-    promises: tuple[PromiseObject, ...]
+    bench: BenchRecord | None
     forecast: ForecastObject | None
     quorum_say: str
     traffic: TrafficObject = TrafficObject()
@@ -508,7 +504,7 @@ class StoryObject(Struct, frozen=True, kw_only=True):
     logs_read: bool
     similar: tuple[SimilarObject, ...]
     ended_by: tuple[str, ...] = ()
-    evidence_text: tuple[str, ...] = ()
+    evidence_text: tuple[str, ...]
 
 
 class FindingObject(Struct, frozen=True, kw_only=True):

@@ -17,12 +17,6 @@ from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route
 
 MAX_INCIDENTS: Final = 2_000
 DEFAULT_SPAN_SECONDS: Final = 86_400.0
-# For the incidents of an agent that is too old to report their urgency.
-_BY_SEVERITY: Final = {
-    "critical": UrgencyRank.CRITICAL,
-    "warning": UrgencyRank.WARNING,
-    "info": UrgencyRank.NOTE,
-}
 
 
 class FleetIncidentsQuery(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -109,9 +103,8 @@ def most_important(
 
 
 def _sort_key(row: FleetIncident) -> tuple[int, float, str]:
-    if row.until is not None:
-        return max(UrgencyRank) + 1, -row.since, row.key
-    return row.urgency or _BY_SEVERITY[row.severity], -row.since, row.key
+    rank = max(UrgencyRank) + 1 if row.urgency is None else row.urgency
+    return rank, -row.since, row.key
 
 
 def _row(key: str, incident: Incident) -> FleetIncident:

@@ -29,6 +29,7 @@ from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.receivers import LocalReceivers
 from etcdscope.surfaces.web.routes import BASE, Presenters, only_cluster
+from etcdscope.surfaces.web.same_version import OTHER_VERSION_STATUS, REFUSAL, is_other_version
 from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import (
     JSON_MEDIA_TYPES,
@@ -240,6 +241,9 @@ def _guard(allow: Callable[[asyncio.BaseTransport | None], None]) -> Middleware:
             return denied
         if not token or not _is_public(request.path):
             allow(request.transport)
+        caller = request.headers.get("User-Agent", "")
+        if request.path.startswith(BASE) and is_other_version(caller):
+            return error(OTHER_VERSION_STATUS, REFUSAL)
         try:
             return await handler(request)
         except web.HTTPException as failure:

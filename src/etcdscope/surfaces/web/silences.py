@@ -29,7 +29,7 @@ MAX_MATCHERS: Final = 32
 _SAVE_SECONDS: Final = 3.0
 
 
-class NewSilence(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+class NewSilence(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A silence to create, with either ``seconds`` or ``ends_at``. One that recurs needs neither.
 
     ``matchers``: in Alertmanager's syntax; all must match. ``starts_at``: now by default. ``id``:

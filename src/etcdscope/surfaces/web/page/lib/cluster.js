@@ -6,7 +6,7 @@ import { useLayoutEffect, useMemo } from "./dom.js";
 import { useLoad } from "./load.js";
 import { outdated, setIncidents, unknownSigns, useStore } from "./store.js";
 
-// Seconds between two requests for links, forecasts and promises, which the event stream lacks.
+// Seconds between two requests for links, forecasts and load tests, which the event stream lacks.
 const WHOLE_SECONDS = 10;
 
 /** @type {(state: { clusters: Map<string, LiveObject> }, key: string) => LiveObject | undefined} */

@@ -10,12 +10,9 @@ export const SIGNS = { danger: "critical", advice: "warning", unknown: "unknown"
 /** @param {AuditSection} section */
 export const titleOf = ({ id }) => id[0].toUpperCase() + id.slice(1);
 
-/**
- * Agents of earlier releases give no sections.
- * @param {{ cluster: SummaryObject }} props
- */
+/** @param {{ cluster: SummaryObject }} props */
 export function AuditCell({ cluster }) {
-  const sections = cluster.level === "unknown" ? [] : (cluster.audit ?? []);
+  const sections = cluster.level === "unknown" ? [] : cluster.audit;
   if (!sections.length) return html`<span class="row-audit faint">–</span>`;
   const due = ["danger", "advice"].flatMap((level) => sections.filter((one) => one.level === level));
   const whole = sections.some((one) => one.id === "security");

@@ -8,12 +8,6 @@ import { elapsed, moment, unix } from "../lib/format.js";
 /** @type {Partial<Record<BackupObject["state"], string>>} */
 const WITHOUT_TIME = { none: "no good backup", "not-monitored": "backups not monitored" };
 
-/**
- * Agents of earlier releases give only one version.
- * @param {Props["cluster"]} cluster
- */
-export const versionsOf = ({ versions, version }) => (versions?.length ? versions : version ? [version] : []);
-
 /** @param {Props & { name: string }} props */
 function Backup({ cluster: { backup, judged_at: now }, name }) {
   if (!backup) return null;
@@ -23,7 +17,7 @@ function Backup({ cluster: { backup, judged_at: now }, name }) {
 
 /** @param {Props} props */
 export function ClusterFacts({ cluster }) {
-  const versions = versionsOf(cluster);
+  const { versions } = cluster;
   return html`<p class="cluster-facts tnum">
     ${versions.length > 0 && html`<span>etcd ${versions.join(" and ")}</span>`}
     <${Backup} cluster=${cluster} name="last good backup" />
@@ -32,5 +26,5 @@ export function ClusterFacts({ cluster }) {
 
 /** @param {Props} props */
 export function RowFacts({ cluster }) {
-  return html`<span class="row-version tnum"><span>${versionsOf(cluster).join(", ")}</span><${Backup} cluster=${cluster} name="backup" /></span>`;
+  return html`<span class="row-version tnum"><span>${cluster.versions.join(", ")}</span><${Backup} cluster=${cluster} name="backup" /></span>`;
 }

@@ -10,12 +10,10 @@ export function Evidence({ list }) {
 }
 
 function Fact({ fact }) {
-  // An older agent behind this one sends no text.
-  const text = fact.text ?? [fact.member, fact.signal.replaceAll("_", " "), fact.value, fact.unit, fact.says].join(" ");
   return html`<li class=${fact.for ? "is-for" : "is-against"}>
     <svg width="14" height="14" viewBox="0 0 14 14" role="img" aria-label=${fact.for ? "for" : "against"}><circle cx="7" cy="7" r="6" /><path d=${fact.for ? "M4 7h6M7 4v6" : "M4 7h6"} /></svg>
     <span>
-      <span class="fact-say tnum">${prose(text)}</span>
+      <span class="fact-say tnum">${prose(fact.text)}</span>
       <span class="fact-from">${fact.source}</span>
     </span>
   </li>`;

@@ -6,10 +6,7 @@ import { silenceOf, useSilences } from "../lib/silences.js";
 import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 
-// For the incidents of an agent that is too old to report their urgency.
-const URGENCY = { critical: 3, warning: 6, info: 7 };
-const urgencyOf = (incident) => incident.urgency ?? URGENCY[levelOf(incident)];
-const byUrgency = (a, b) => urgencyOf(a) - urgencyOf(b) || b.confidence - a.confidence;
+const byUrgency = (a, b) => a.urgency - b.urgency || b.confidence - a.confidence;
 
 /** Open ones first, by urgency, then closed ones; the newest first. */
 export function ordered(incidents) {

@@ -15,10 +15,9 @@ export function View({ params }) {
   const { data, error, loading } = useLoad(path(["clusters", params.cluster, "audit"]));
   if (error) return html`<div class="wrap"><${Failed} error=${error} /></div>`;
   if (loading) return html`<div class="wrap"><${Loading} rows=${7} what="Auditing the cluster" /></div>`;
-  // Agents of earlier releases check only security.
-  const sections = data.sections ?? [{ id: "security", level: { fail: "danger", pass: "fine" }[data.status] ?? "unknown", summary: data.summary, lines: [] }];
+  const { sections } = data;
   const level = levelOf(data, sections);
-  const [answer, ...reason] = (data.headline ?? data.summary).split(/(?<=\.) /);
+  const [answer, ...reason] = data.headline.split(/(?<=\.) /);
   const inSections = new Set(sections.flatMap((section) => section.lines.map((line) => line.id)));
   const rules = grouped(data.checks.filter((check) => !inSections.has(check.id)), (check) => check.id);
   return html`<div class="wrap audit">

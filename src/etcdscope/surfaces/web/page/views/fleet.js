@@ -7,7 +7,7 @@ import { useStore } from "../lib/store.js";
 import { Age } from "../parts/age.js";
 import { AuditCell } from "../parts/audit_cell.js";
 import { Bar } from "../parts/bar.js";
-import { RowFacts, versionsOf } from "../parts/cluster_facts.js";
+import { RowFacts } from "../parts/cluster_facts.js";
 import { Cause } from "../parts/evidence.js";
 import { FleetMonthTools, RowAvailability, useFleetMonths } from "../parts/fleet_availability.js";
 import { Announced } from "../parts/headline.js";
@@ -74,10 +74,10 @@ export function View({ query }) {
   </div>`;
 }
 
-/** When the quota is full, in unix seconds. Agents of earlier releases give only a range. */
+/** When the quota is full, in unix seconds. */
 function fullAt({ quota_full: full, headline_incident: incident }) {
   if (incident?.cause === "quota-exhausted") return 0;
-  return full ? (full.likely ?? full.early) : Number.MAX_VALUE;
+  return full ? full.likely : Number.MAX_VALUE;
 }
 
 const byTimeLeft = (a, b) => fullAt(a) - fullAt(b);
@@ -86,7 +86,7 @@ const sorted = (list) => list.sort((a, b) => byLevel(a, b) || (a.margin ?? 0) - 
 
 function fits(one, text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  const fields = [one.key, one.name, ...versionsOf(one), one.headline, one.level, one.headline_incident?.cause, ...Object.entries(one.labels ?? {}).flat(), ...Object.entries(one.labels ?? {}).map((pair) => pair.join("="))];
+  const fields = [one.key, one.name, ...one.versions, one.headline, one.level, one.headline_incident?.cause, ...Object.entries(one.labels ?? {}).flat(), ...Object.entries(one.labels ?? {}).map((pair) => pair.join("="))];
   const all = fields.join(" ").toLowerCase();
   return words.every((word) => all.includes(word));
 }

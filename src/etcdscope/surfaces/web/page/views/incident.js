@@ -146,7 +146,7 @@ function Confirm({ incident }) {
 }
 
 function Why({ incident, texts }) {
-  const evidence = incident.evidence.map((one, i) => ({ ...one, text: texts?.[i] }));
+  const evidence = incident.evidence.map((one, i) => ({ ...one, text: texts[i] }));
   const [speaksFor, against] = [evidence.filter((one) => one.for), evidence.filter((one) => !one.for)];
   return html`<section id="evidence" aria-labelledby="h-why"><h2 id="h-why">Evidence${isOver(incident) && html`<span class="faint"> as it was reported at the worst moment</span>`}</h2>
     <div class="diagnosis">
