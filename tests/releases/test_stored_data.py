@@ -30,6 +30,7 @@ from etcdscope.store.history import History
 from etcdscope.store.keyspace_counts import nearest
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.store.recording import open_recording
+from etcdscope.store.schema import FORMAT
 from etcdscope.store.stored_types import STORED_TYPES
 from etcdscope.surfaces.view.charts import CHARTS
 from etcdscope.surfaces.view.handle import ClusterHandle
@@ -275,8 +276,8 @@ async def test_an_older_format_is_migrated_and_a_newer_one_refused(release):
     directory = release / "single"
 
     async with History.open(directory):
-        assert sql(directory, "PRAGMA user_version") == database.FORMAT
-    sql(directory, f"PRAGMA user_version = {database.FORMAT + 1}")
+        assert sql(directory, "PRAGMA user_version") == FORMAT
+    sql(directory, f"PRAGMA user_version = {FORMAT + 1}")
 
     for opened in (History.open, Archive.open):
         with pytest.raises(StoreError, match="update etcdscope"):
@@ -290,4 +291,4 @@ def test_a_change_of_the_tables_raises_the_format(tmp_path):
 
     digest = hashlib.sha256("".join("".join(tables).split()).encode()).hexdigest()[:12]
 
-    assert (database.FORMAT, digest) == (8, "ccf0525805cb"), "raise FORMAT and add a migration"
+    assert (FORMAT, digest) == (8, "ccf0525805cb"), "raise FORMAT and add a migration"

@@ -12,7 +12,7 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.store import charts
 from etcdscope.store.charts import Wanted
 from etcdscope.store.chunks import LENGTH
-from etcdscope.store.database import FILE
+from etcdscope.store.database import FILE, open_for_reading
 from etcdscope.store.hours import line_of, pack_day, row_width, summarize, unpack_day
 from etcdscope.store.sampler import bounds_text
 from etcdscope.store.series import How, of_histogram, reduced
@@ -93,7 +93,8 @@ def test_an_hour_is_summarized_again_after_the_clock_was_set_back(file, tmp_path
 
 def test_a_migrated_history_gets_the_summaries_of_all_its_days(file, tmp_path):
     file.execute("DROP TABLE summary; DROP TABLE summary_due; PRAGMA user_version = 4")
-    assert sizes(file) == SIZES
+    with closing(open_for_reading(tmp_path / FILE)) as reader:
+        assert sizes(reader) == SIZES
 
     run_agent(tmp_path, END + 40 * DAY)
 

@@ -59,10 +59,10 @@ async def test_every_incident_has_a_true_picture_and_a_short_timeline(path, tmp_
             draw = partial(draw_history, names=incident.names, archive=archive, stored_as=(KEY,))
             span = course.picture_span(incident, now)
             verdicts = await past.verdicts_since(span)
-            record = await past.record(span)
-            picture = await course.read_picture(incident, record, verdicts, span, draw)
+            record, service = await past.record(span), await past.service(incident, span)
+            picture = await course.read_picture(incident, record, service, span, draw)
             events = await past.events_of(incident)
-            told = await course.read_course(incident, events, record, verdicts, now, draw)
+            told = await course.read_course(incident, events, service, verdicts, now, draw)
 
             assert bool(picture.service) == has_members
             assert_shows_the_evidence(picture.chart, incident, known)

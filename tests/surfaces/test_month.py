@@ -18,17 +18,13 @@ from etcdscope.model.commands.report import ReportRequest
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER
 from etcdscope.store import causes, ledger, samples, setups
-from etcdscope.store.archive import Archive
-from etcdscope.store.database import FILE, open_for_writing
+from etcdscope.store.database import FILE, open_for_reading, open_for_writing
 from etcdscope.store.history import History
+from etcdscope.store.migration import outages
 from etcdscope.store.settings import StoreSettings
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.report.availability import ServiceState, percent
-from etcdscope.surfaces.report.older_availability import (
-    _availability_by_samples,
-    older_availability,
-)
+from etcdscope.surfaces.report.availability import percent
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.server import serving
 
@@ -316,15 +312,18 @@ async def test_history_without_a_record_shows_what_it_knows(tmp_path, sample_day
     assert "knows only of etcd's outages" in month["details"][-1]
 
 
-async def test_skipping_the_samples_of_good_hours_changes_no_figure(tmp_path):
+def test_skipping_the_samples_of_good_hours_changes_no_figure(tmp_path):
     faults = Fault("frozen", at("12-05 03:12"), 12), Fault("gap", at("12-05 05:59"), 70)
     write_samples(tmp_path, Story(at("12-05 00:20"), NOW, faults), 1)
     span = at("12-05 00:00"), NOW + 600
 
-    async with Archive.open(tmp_path) as archive:
-        found, _ = await older_availability(archive, [KEY], span, NOW)
-        assert found == await _availability_by_samples(archive, [KEY], span, ())
-    assert found.seconds(ServiceState.UNAVAILABLE) > 0
+    with closing(open_for_reading(tmp_path / FILE)) as file:
+        found, _ = outages.estimate(file, [1], span, NOW)
+        observed, stopped = outages.by_samples(file, [1], span, ())
+
+    assert [*found.spans] == observed
+    assert [(one.began, one.until) for one in found.disruptions] == stopped
+    assert stopped
 
 
 @pytest.mark.parametrize(

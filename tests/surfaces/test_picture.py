@@ -1,19 +1,28 @@
 """The chart that evidence leads to, and the members' service in history without a record."""
 
-import numpy as np
+from contextlib import closing
+
 import pytest
+from tests.store.weeks import write_history
 from tests.surfaces.states import event, healthy, incident
 from tests.surfaces.watching import BEGAN, NAMES, watched
 
+from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import CLUSTER, Evidence, Severity
 from etcdscope.model.incident import EventKind, Level
+from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
+from etcdscope.model.signal import DB_BYTES
+from etcdscope.model.source import SourceName
 from etcdscope.model.vitals import VitalSign
+from etcdscope.store import ledger
+from etcdscope.store.archive import Archive
+from etcdscope.store.database import FILE, open_for_writing
+from etcdscope.store.migration.members import by_verdicts
 from etcdscope.surfaces.view import chart_data
 from etcdscope.surfaces.view.cause_chart import cause_chart, listed_charts
-from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan
-from etcdscope.surfaces.view.older_service import OBSERVED_CHARTS, service_by_verdicts, service_text
-from etcdscope.surfaces.view.service import Period
+from etcdscope.surfaces.view.chart_data import TimeSpan
+from etcdscope.surfaces.view.service import Period, service_of, service_sentences
 from etcdscope.surfaces.view.timeline import moments
 
 WELL, _ = watched(30)
@@ -90,6 +99,15 @@ def verdict(at, *serves, since=None, **changes):
 HEALTHY = event(EventKind.VERDICT, 7.0, verdict=healthy())
 
 
+def service_by_verdicts(verdicts):
+    span = SPAN.begin, SPAN.end
+    return service_of(by_verdicts(verdicts, span), healthy().names, span)
+
+
+def service_text(service, span):
+    return " ".join(service_sentences(service, span))
+
+
 def test_a_member_fails_from_the_beginning_of_its_condition():
     verdicts = [
         HEALTHY,
@@ -97,7 +115,7 @@ def test_a_member_fails_from_the_beginning_of_its_condition():
         verdict(150.0, "well", "well", "well"),
     ]
 
-    service = service_by_verdicts(verdicts, SPAN, ())
+    service = service_by_verdicts(verdicts)
 
     assert service[0].periods == (
         Period(100.0, 130.0, "well"),
@@ -108,25 +126,27 @@ def test_a_member_fails_from_the_beginning_of_its_condition():
         "m1 did not serve clients for 20 s."
         " m2 and m3 served clients slowly or with errors for 18 s."
     )
-    assert service_text(service, (160.0, 190.0)) == "No etcd member stopped serving clients."
+    assert service_sentences(service, (160.0, 190.0)) == []
 
 
 def test_under_an_alarm_members_serve_only_reads():
     alarm = (VitalSign("writes", "bad", "etcd has raised NOSPACE"),)
 
-    service = service_by_verdicts(
-        [HEALTHY, verdict(160.0, *["well"] * 3, vital_signs=alarm)], SPAN, ()
-    )
+    service = service_by_verdicts([HEALTHY, verdict(160.0, *["well"] * 3, vital_signs=alarm)])
 
     assert service_text(service, (100.0, 200.0)) == "m1, m2 and m3 refused writes for 40 s."
 
 
-def test_service_is_unknown_while_the_agent_does_not_run():
-    at = np.arange(105.0, 205.0, 5.0)
-    samples = np.where((at > 130) & (at <= 180), np.nan, 0.001)
-    observed = Drawn(OBSERVED_CHARTS[0], at, (("self", "", samples),), {}, "history")
+async def test_service_is_unknown_while_the_agent_does_not_run(tmp_path):
+    size = (Observation(DB_BYTES, 1.0),)
+    times = [at + 1.0 for at in range(100, 200, 5) if not 130 <= at < 180]
+    write_history(tmp_path, "c", (Reading(SourceName.STATUS, M1, at, 0, M1, size) for at in times))
+    with closing(open_for_writing(tmp_path / FILE)) as file:
+        ledger.write_event(file, 1, HEALTHY)
 
-    service = service_by_verdicts([HEALTHY], SPAN, [observed])
+    async with Archive.open(tmp_path) as archive:
+        record = await archive.members_before(ServiceRecord(), ["c"], (100.0, 200.0))
+    service = service_of(record, healthy().names, (100.0, 200.0))
 
     assert service[0].periods[1] == Period(130.0, 180.0, "unknown")
     assert service_text(service, (100.0, 200.0)) == (
@@ -140,7 +160,7 @@ def test_a_member_that_keeps_failing_has_few_lines():
         verdicts += [verdict(at, "badly", "well", "well"), verdict(at + 5, *["well"] * 3)]
     one = replace(with_evidence(), since=110.0, opened_at=110.0)
 
-    found = moments(one, [], verdicts, service_by_verdicts(verdicts, SPAN, ()))
+    found = moments(one, [], verdicts, service_by_verdicts(verdicts))
 
     assert [(m.at, m.say) for m in found if m.event == "service"] == [
         (110, "m1 began to serve clients slowly or with errors."),

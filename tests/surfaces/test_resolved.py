@@ -11,7 +11,6 @@ from tests.surfaces.states import event, healthy, incident
 
 from etcdscope.cli import main
 from etcdscope.diagnose.step import State
-from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import Evidence, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
 from etcdscope.model.persisted import KnownMember, PersistedState
@@ -168,6 +167,6 @@ async def test_changes_of_the_members_end_an_incident(before, expected):
     ]
     draw = partial(chart_data.draw, state=State(()), archive=None, stored_as=())
 
-    course = await read_course(closed, [], ServiceRecord(), verdicts, T0 + 300, draw)
+    course = await read_course(closed, [], (), verdicts, T0 + 300, draw)
 
     assert course.ended_by == (expected,)

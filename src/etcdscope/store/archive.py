@@ -20,16 +20,16 @@ import apsw
 
 from etcdscope.diagnose.disruption_cause import DisruptionCause
 from etcdscope.model.cluster_setup import ClusterSetup
-from etcdscope.model.disruption import ServiceRecord
+from etcdscope.model.disruption import Interval, ServiceRecord
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.model.source import SourceName
-from etcdscope.store import causes, charts, coverage, disruptions, flight, ledger, setups, summaries
+from etcdscope.store import causes, charts, disruptions, flight, ledger, setups, summaries
 from etcdscope.store.charts import Wanted
 from etcdscope.store.codec import FrameTally
-from etcdscope.store.coverage import Coverage
 from etcdscope.store.database import FILE, open_for_reading, translated
 from etcdscope.store.facts import Made, UnknownFact
+from etcdscope.store.migration import members, outages
 from etcdscope.store.series import Points, Run
 from etcdscope.store.unreadable import report_unreadable
 from etcdscope.store.worker import Worker
@@ -135,16 +135,28 @@ class Archive:
         """Return the time before which there are only summaries; 0 if no day has expired."""
         return await self._of(summaries.samples_expired_before, cluster)
 
-    async def coverage(
-        self, cluster: str, signals: Collection[str], hours: range
-    ) -> dict[str, Coverage]:
-        return await self._of(coverage.read, cluster, signals, hours)
-
     # --- availability ----------------------------------------------------------------------------
 
     async def record_of_all(self, cluster: str, begin: float, end: float) -> ServiceRecord:
         """Like ``record``, without the disruptions of single members and API servers."""
         return await self._record(cluster, begin, end, parts=False)
+
+    async def outages_before(
+        self, record: ServiceRecord, keys: Sequence[str], span: Interval
+    ) -> outages.Estimate:
+        """Estimate etcd's outages in the part of a span that lies before its record.
+
+        ``keys``: the names of one cluster.
+        """
+        before = span[0], min(span[1], record.began)
+        return await self._ask(lambda c: outages.estimate(c, _ids(c, keys), before, span[1]))
+
+    async def members_before(
+        self, record: ServiceRecord, keys: Sequence[str], span: Interval
+    ) -> ServiceRecord:
+        """Like ``outages_before``, for the disruptions of each member."""
+        before = span[0], min(span[1], record.began)
+        return await self._ask(lambda c: members.estimate(c, _ids(c, keys), before))
 
     async def recorded_until(self, cluster: str) -> float:
         return max(
@@ -269,3 +281,7 @@ class Archive:
         return await self._ask(
             lambda c: question(c, ledger.known_cluster(c, cluster) or 0, *args, **named)
         )
+
+
+def _ids(connection: apsw.Connection, keys: Sequence[str]) -> list[int]:
+    return [ledger.known_cluster(connection, key) or 0 for key in keys]

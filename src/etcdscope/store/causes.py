@@ -29,9 +29,7 @@ def write(connection: apsw.Connection, cluster: int, latest: Incident) -> None:
 def read(
     connection: apsw.Connection, cluster: int, begin: float, end: float
 ) -> list[DisruptionCause]:
-    """Return those that overlap a period. A history of an earlier release has none."""
-    if not connection.table_exists(None, "cause"):
-        return []
+    """Return those that overlap a period."""
     query = (
         "SELECT incident, began, until, rank, cause, text FROM cause"
         " WHERE cluster = ? AND began <= ? AND until >= ? ORDER BY began"

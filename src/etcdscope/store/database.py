@@ -1,4 +1,4 @@
-"""The SQLite file: its schema, the lock on the data directory, and error messages.
+"""The SQLite file: how it is opened, the lock on the data directory, and error messages.
 
 WAL with ``synchronous=NORMAL``: committed data survives a crash of the process. A power failure may
 cost the last minutes, but does not corrupt the file. Only checkpoints call fsync, which are
@@ -7,7 +7,7 @@ rare, since etcd may use the same disk.
 
 import fcntl
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
@@ -15,98 +15,14 @@ from typing import Any, Final
 import apsw
 
 from etcdscope.model.protocols import StoreError
+from etcdscope.store.migration.tables import STEPS, convert_file, convert_in_memory
+from etcdscope.store.schema import FORMAT, SCHEMA
 
 FILE: Final = "history.db"
 _APPLICATION: Final = 0x45536370  # "EScp"
 # Of new files. A commit writes whole pages, and changes only a few bytes in most of them.
 _PAGE_BYTES: Final = 1_024
 _CHECKPOINT_BYTES: Final = 4 * 2**20
-FORMAT: Final = 8
-_SUMMARIES: Final = """
-CREATE TABLE IF NOT EXISTS summary (
-  series INTEGER NOT NULL, day INTEGER NOT NULL, data BLOB NOT NULL, PRIMARY KEY (series, day));
-CREATE TABLE IF NOT EXISTS summary_due (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL, hour INTEGER NOT NULL,
-  UNIQUE (cluster, hour));
-"""
-_SERVICE_RECORD: Final = """
-CREATE TABLE IF NOT EXISTS disruption (
-  cluster INTEGER NOT NULL, began REAL NOT NULL, series TEXT NOT NULL, until REAL NOT NULL,
-  data BLOB NOT NULL, PRIMARY KEY (cluster, began, series));
-CREATE INDEX IF NOT EXISTS disruption_by_end ON disruption (until);
-CREATE TABLE IF NOT EXISTS observed (
-  cluster INTEGER NOT NULL, began REAL NOT NULL, until REAL NOT NULL,
-  PRIMARY KEY (cluster, began)) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS cause (
-  incident TEXT PRIMARY KEY, cluster INTEGER NOT NULL, began REAL NOT NULL, until REAL NOT NULL,
-  rank INTEGER NOT NULL, cause TEXT NOT NULL, text TEXT NOT NULL) WITHOUT ROWID;
-CREATE INDEX IF NOT EXISTS cause_by_time ON cause (cluster, until);
-CREATE TABLE IF NOT EXISTS setup (
-  cluster INTEGER NOT NULL, at REAL NOT NULL, members BLOB NOT NULL, kubernetes INTEGER NOT NULL,
-  PRIMARY KEY (cluster, at)) WITHOUT ROWID;
-"""
-# This only lists the hours, by the index. The agent summarizes them while it monitors.
-_ALL_HOURS_ARE_DUE: Final = """
-WITH RECURSIVE hours (cluster, hour, last) AS (
-  SELECT cluster,
-    min((SELECT min(chunk) FROM sample WHERE series = series.id)),
-    max((SELECT max(chunk) FROM sample WHERE series = series.id))
-  FROM series GROUP BY cluster
-  UNION ALL SELECT cluster, hour + 1, last FROM hours WHERE hour < last)
-INSERT OR REPLACE INTO summary_due (cluster, hour) SELECT cluster, hour FROM hours WHERE EXISTS (
-  SELECT 1 FROM series CROSS JOIN sample
-  WHERE series.cluster = hours.cluster AND sample.series = series.id AND chunk = hour)
-"""
-# By format: the statements that convert it to the next one.
-_MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
-    1: (),  # format 2 has the same tables, and values that older versions would skip silently
-    2: (),  # so has format 3: deleted keys, downgrades, and the episodes of an incident
-    3: (),  # and format 4: heartbeats, without which a healthy member would seem silent
-    4: (_SUMMARIES, _ALL_HOURS_ARE_DUE),  # format 5 also has new values, such as vital signs
-    5: (),  # format 6 has new values too: the counters that show which hashes a member has kept
-    6: (_SERVICE_RECORD,),  # which begins empty. Format 7 also has the unit and pod of a member
-    7: (),  # format 8 has new values: what each member's next start would meet
-}
-
-_SCHEMA: Final = """
-CREATE TABLE cluster (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE);
-
--- the flight recorder: rows of about a second, later merged into rows of minutes
-CREATE TABLE flight_fresh (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL,
-  begin REAL NOT NULL, end REAL NOT NULL, sweeps INTEGER NOT NULL, data BLOB NOT NULL);
-CREATE TABLE flight (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL,
-  begin REAL NOT NULL, end REAL NOT NULL, sweeps INTEGER NOT NULL, bytes INTEGER NOT NULL,
-  data BLOB NOT NULL);
-CREATE INDEX flight_in_order ON flight (cluster, id, begin, end, bytes);
-
--- samples: a row per slot with all series, later merged into a row per hour and series
-CREATE TABLE series (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL, member TEXT NOT NULL,
-  signal TEXT NOT NULL, key TEXT NOT NULL, bounds TEXT NOT NULL,
-  UNIQUE (cluster, member, signal, key, bounds));
-CREATE TABLE word (id INTEGER PRIMARY KEY, word TEXT NOT NULL UNIQUE);
-CREATE TABLE sample_fresh (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL, slot INTEGER NOT NULL,
-  data BLOB NOT NULL);
-CREATE TABLE sample (
-  series INTEGER NOT NULL, chunk INTEGER NOT NULL, data BLOB NOT NULL,
-  PRIMARY KEY (series, chunk)) WITHOUT ROWID;
-
--- events, incidents, persisted values
-CREATE TABLE effect (
-  id INTEGER PRIMARY KEY, cluster INTEGER NOT NULL, at REAL NOT NULL, kind TEXT NOT NULL,
-  incident TEXT, data BLOB NOT NULL);
-CREATE INDEX effect_by_time ON effect (cluster, at);
-CREATE TABLE incident (
-  id TEXT PRIMARY KEY, cluster INTEGER NOT NULL, opened_at REAL NOT NULL, closed_at REAL,
-  data BLOB NOT NULL) WITHOUT ROWID;
-CREATE INDEX incident_by_time ON incident (cluster, opened_at, closed_at);
-CREATE TABLE memory (
-  cluster INTEGER NOT NULL, key TEXT NOT NULL, data BLOB NOT NULL,
-  PRIMARY KEY (cluster, key)) WITHOUT ROWID;
-"""
 
 
 class DamagedStoreError(StoreError):
@@ -215,26 +131,19 @@ def _prepare(connection: apsw.Connection, path: Path) -> None:
     if not tables:
         path.chmod(0o600)
         with transaction(connection):
-            connection.execute(_SCHEMA + _SUMMARIES + _SERVICE_RECORD)
+            connection.execute(SCHEMA)
             connection.pragma("application_id", _APPLICATION)
             connection.pragma("user_version", FORMAT)
     elif connection.pragma("user_version") != FORMAT:
-        _migrate(connection)
-
-
-def _migrate(connection: apsw.Connection) -> None:
-    with transaction(connection):
-        for version in range(connection.pragma("user_version"), FORMAT):
-            for statement in _MIGRATIONS[version]:
-                connection.execute(statement)
-        connection.pragma("user_version", FORMAT)
+        with transaction(connection):
+            convert_file(connection)
 
 
 def _check(connection: apsw.Connection, path: Path) -> None:
     if connection.pragma("application_id") != _APPLICATION:
         raise StoreError(f"{path} belongs to another program: use another --data-dir")
     version = connection.pragma("user_version")
-    if version != FORMAT and version not in _MIGRATIONS:
+    if version != FORMAT and version not in STEPS:
         raise StoreError(
             f"{path} has format {version}, this version reads up to {FORMAT}: "
             "update etcdscope, or use another --data-dir"
@@ -251,6 +160,7 @@ def open_for_reading(path: Path) -> apsw.Connection:
             connection.set_busy_timeout(5_000)
             connection.pragma("cache_size", -4_000)
             _check(connection, path)
+            convert_in_memory(connection)
         except BaseException:
             connection.close()
             raise

@@ -9,7 +9,6 @@ from etcdscope.model.disruption import Disruption, ServiceRecord
 from etcdscope.store.database import rows, transaction
 from etcdscope.store.ledger import packed, read_values
 
-_FIRST_FORMAT: Final = 7
 PARTS: Final = ("member", "apiserver")  # the kinds of subjects of which a service has several
 
 
@@ -36,10 +35,7 @@ def read(
     """Return the disruptions that overlap a period, and all spans.
 
     ``parts``: also those of single members and API servers, which are by far the most.
-    A history that only an earlier release has written has no record.
     """
-    if connection.pragma("user_version") < _FIRST_FORMAT:
-        return ServiceRecord()
     query = "SELECT began, until FROM observed WHERE cluster = ? ORDER BY began"
     spans = tuple((began, until) for began, until in rows(connection, query, (cluster,)))
     query = "SELECT data FROM disruption WHERE cluster = ? AND began <= ? AND until >= ?"
@@ -51,16 +47,12 @@ def read(
 
 def recorded_until(connection: apsw.Connection, cluster: int) -> float:
     """Return the end of the record, 0 if there is none."""
-    if connection.pragma("user_version") < _FIRST_FORMAT:
-        return 0.0
     [(until,)] = rows(connection, "SELECT max(until) FROM observed WHERE cluster = ?", (cluster,))
     return float(until or 0.0)
 
 
 def recorded_from(connection: apsw.Connection, cluster: int) -> float:
     """Return the start of the record, infinity if there is none."""
-    if connection.pragma("user_version") < _FIRST_FORMAT:
-        return inf
     [(began,)] = rows(connection, "SELECT min(began) FROM observed WHERE cluster = ?", (cluster,))
     return inf if began is None else float(began)
 

@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator, Collection, Sequence
 from typing import Protocol
 
-from etcdscope.model.disruption import ServiceRecord
+from etcdscope.model.disruption import Interval, ServiceRecord
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.source import SourceName
@@ -40,4 +40,7 @@ class HistoryReader(Protocol):
     async def incident(self, cluster: str, name: str) -> Incident | None: ...
     async def events_of(self, cluster: str, incident: Incident) -> list[Event]: ...
     async def record(self, cluster: str, begin: float, end: float) -> ServiceRecord: ...
+    async def members_before(
+        self, record: ServiceRecord, keys: Sequence[str], span: Interval
+    ) -> ServiceRecord: ...
     async def open_incidents(self, cluster: str) -> list[Incident]: ...

@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 
 import numpy as np
 
-from etcdscope.model.disruption import ServiceRecord
+from etcdscope.model.disruption import Interval, ServiceRecord
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
@@ -139,6 +139,11 @@ class RemoteArchive:
 
     async def record(self, cluster: str, begin: float, end: float) -> ServiceRecord:
         """Disruptions are not sent to a Prometheus."""
+        return ServiceRecord()
+
+    async def members_before(
+        self, record: ServiceRecord, keys: Sequence[str], span: Interval
+    ) -> ServiceRecord:
         return ServiceRecord()
 
     async def open_incidents(self, cluster: str) -> list[Incident]:

@@ -22,9 +22,7 @@ def write(connection: apsw.Connection, cluster: int, setup: ClusterSetup) -> Non
 
 
 def read(connection: apsw.Connection, cluster: int) -> list[ClusterSetup]:
-    """Return all setups, oldest first. A history of an earlier release has none."""
-    if not connection.table_exists(None, "setup"):
-        return []
+    """Return all setups, oldest first."""
     found = []
     query = "SELECT at, members, kubernetes FROM setup WHERE cluster = ? ORDER BY at"
     for at, members, kubernetes in rows(connection, query, (cluster,)):

@@ -28,16 +28,9 @@ def due_hours(
     connection: apsw.Connection, cluster: int, hours: range, fresh: Sequence[samples.FreshRow]
 ) -> list[int]:
     """Return the hours that have to be read from the samples, in order."""
-    if not _has_summaries(connection):
-        return [*hours]
     listed = rows(connection, "SELECT hour FROM summary_due WHERE cluster = ?", (cluster,))
     due = {hour for (hour,) in listed} | {row.slot // LENGTH for row in fresh}
     return sorted(hour for hour in due if hour in hours)
-
-
-def _has_summaries(connection: apsw.Connection) -> bool:
-    """Commands that only read do not migrate the history of an earlier release."""
-    return connection.table_exists(None, "summary")
 
 
 def load(
@@ -68,13 +61,12 @@ def load(
 def _stored(connection: apsw.Connection, series: int, width: int, hours: range) -> Floats:
     first, last = hours[0] // HOURS_A_DAY, hours[-1] // HOURS_A_DAY
     days = np.full((last - first + 1, HOURS_A_DAY, width), np.nan)
-    if _has_summaries(connection):
-        query = "SELECT day, data FROM summary WHERE series = ? AND day BETWEEN ? AND ?"
-        for day, data in rows(connection, query, (series, first, last)):
-            try:
-                days[day - first] = unpack_day(data, width)
-            except ValueError as error:
-                report_unreadable(connection.filename, "hourly summaries", str(error))
+    query = "SELECT day, data FROM summary WHERE series = ? AND day BETWEEN ? AND ?"
+    for day, data in rows(connection, query, (series, first, last)):
+        try:
+            days[day - first] = unpack_day(data, width)
+        except ValueError as error:
+            report_unreadable(connection.filename, "hourly summaries", str(error))
     return days.reshape(-1, width)[hours.start % HOURS_A_DAY :][: len(hours)]
 
 
@@ -93,8 +85,6 @@ def first_time(connection: apsw.Connection, cluster: int) -> float:
 
 def _first_day_and_hour(connection: apsw.Connection, cluster: int) -> tuple[float, float]:
     """Return the first day with summaries and the first hour with samples; infinity for none."""
-    if not _has_summaries(connection):
-        return inf, inf
     [(day, hour)] = rows(
         connection,
         "SELECT min((SELECT min(day) FROM summary WHERE series = series.id)),"

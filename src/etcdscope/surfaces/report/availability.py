@@ -98,7 +98,7 @@ def availability_in(record: ServiceRecord, service: Subject, span: Interval) -> 
         return ServiceState.AVAILABLE if is_observed else ServiceState.NOT_OBSERVED
 
     pairs = pairwise([span[0], *inner, span[1]] if span[0] < span[1] else [])
-    found = in_a_row(StatePeriod(begin, end, state(begin)) for begin, end in pairs)
+    found = _in_a_row(StatePeriod(begin, end, state(begin)) for begin, end in pairs)
     return replace(found, slow=tuple(_slow_parts(record, service, found.periods)))
 
 
@@ -115,7 +115,7 @@ def _slow_parts(
                 yield max(begin, one.begin), min(end, one.end)
 
 
-def in_a_row(periods: Iterable[StatePeriod]) -> Availability:
+def _in_a_row(periods: Iterable[StatePeriod]) -> Availability:
     """Join the neighbours that have the same state."""
     joined: list[StatePeriod] = []
     for one in periods:

@@ -42,7 +42,13 @@ from etcdscope.surfaces.report.period import availability_of, incident_table, ti
 from etcdscope.surfaces.view.cause_chart import listed_charts
 from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
 from etcdscope.surfaces.view.charts import Chart
-from etcdscope.surfaces.view.course import Picture, picture_span, read_course, read_picture
+from etcdscope.surfaces.view.course import (
+    Picture,
+    members_service,
+    picture_span,
+    read_course,
+    read_picture,
+)
 from etcdscope.surfaces.view.verdicts import stored_verdicts
 
 LATEST: Final = "last"
@@ -93,7 +99,9 @@ async def read_postmortem(
     record = await record_of(archive, cluster, (shown.begin, shown.end))
     worst = _with_end_of_outage(worst, record)
     events = await events_of(archive, cluster, incident)
-    course = await read_course(worst, events, record, verdicts, now, draw)
+    earlier = await archive.members_before(record, cluster.keys, (shown.begin, shown.end))
+    service = members_service(worst, record.updated(earlier), verdicts, shown)
+    course = await read_course(worst, events, service, verdicts, now, draw)
     timeline = [(one.at, one.say) for one in course.moments if not one.restates]
     timeline += [
         (gap.begin, f"The cluster was not observed for {length(gap.end - gap.begin)}.")
@@ -101,7 +109,7 @@ async def read_postmortem(
         if gap.state is ServiceState.NOT_OBSERVED and incident.since <= gap.begin < end
     ]
     timeline.sort(key=lambda entry: entry[0])
-    picture = await read_picture(worst, record, verdicts, shown, draw)
+    picture = await read_picture(worst, record, service, shown, draw)
     return Postmortem(worst, history, tuple(timeline), course.ended_by, picture)
 
 

@@ -1,6 +1,6 @@
 """Reads how etcd and Kubernetes served in a period. `report` and the web UI show these figures."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from math import inf
@@ -8,25 +8,10 @@ from typing import Final
 
 from etcdscope.diagnose.disruption_cause import DisruptionCause, disruption_cause
 from etcdscope.model.cluster_setup import ClusterSetup
-from etcdscope.model.disruption import (
-    KUBERNETES_API,
-    Disruption,
-    Harm,
-    Interval,
-    Requests,
-    ServiceRecord,
-    Witness,
-)
+from etcdscope.model.disruption import KUBERNETES_API, Disruption, Interval, ServiceRecord
 from etcdscope.model.finding import CLUSTER
-from etcdscope.model.records import replace
 from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.availability import (
-    Availability,
-    ServiceState,
-    availability_in,
-    in_a_row,
-)
-from etcdscope.surfaces.report.older_availability import older_availability
+from etcdscope.surfaces.report.availability import Availability, availability_in
 
 # The incidents are read for so many outages without a stored cause, the longest first.
 _MOST_LOOKUPS: Final = 20
@@ -75,13 +60,10 @@ async def read_service(
     causes += await _causes_in_incidents(archive, keys, record, causes)
     setups = sorted([one for key in keys for one in await archive.setups(key)], key=_time)
     recorded_from = min(max(record.began, begin), end)
-    etcd = availability_in(record, CLUSTER, (recorded_from, end))
-    disruptions = record.disruptions
-    if begin < recorded_from:
-        older, older_causes = await older_availability(archive, keys, (begin, recorded_from), end)
-        etcd = replace(in_a_row(older.periods + etcd.periods), slow=etcd.slow)
-        disruptions = (*_outages_in(older), *disruptions)
-        causes += older_causes
+    estimate = await archive.outages_before(record, keys, span)
+    whole = record.updated(estimate.record)
+    etcd, disruptions = availability_in(whole, CLUSTER, span), whole.disruptions
+    causes += estimate.causes
     kubernetes = None
     watched = _watched_spans(record, setups, under_kubernetes=under_kubernetes)
     if any(first < end and begin < last for first, last in watched):
@@ -116,13 +98,6 @@ async def _causes_in_incidents(
 
 def _time(setup: ClusterSetup) -> float:
     return setup.at
-
-
-def _outages_in(older: Availability) -> Iterator[Disruption]:
-    for one in older.periods:
-        if one.state is ServiceState.UNAVAILABLE:
-            stop = CLUSTER, Requests.ALL, Harm.FAILING, Witness.STATUS
-            yield Disruption(*stop, one.begin, one.end, ongoing=False)
 
 
 def _watched_spans(

@@ -11,12 +11,12 @@ from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.model.text.impact import impact_sentences
-from etcdscope.surfaces.view import actions, chart_data, older_service
+from etcdscope.surfaces.view import actions, chart_data
 from etcdscope.surfaces.view.cause_chart import CauseChart, cause_chart
 from etcdscope.surfaces.view.chart_data import Draw, TimeSpan
 from etcdscope.surfaces.view.culprit_chart import culprit_chart, latency_chart
 from etcdscope.surfaces.view.ending import what_ended
-from etcdscope.surfaces.view.service import MemberService, service_of
+from etcdscope.surfaces.view.service import MemberService, service_of, service_sentences
 from etcdscope.surfaces.view.shapes import (
     CauseChartObject,
     LimitObject,
@@ -61,34 +61,43 @@ def picture_span(incident: Incident, now: float) -> TimeSpan:
 
 
 async def read_picture(
-    incident: Incident, record: ServiceRecord, verdicts: Sequence[Event], span: TimeSpan, draw: Draw
+    incident: Incident,
+    record: ServiceRecord,
+    service: tuple[MemberService, ...],
+    span: TimeSpan,
+    draw: Draw,
 ) -> Picture:
-    """``verdicts``: those of the span, after the one that held at its beginning."""
-    service = await _service(incident, record, verdicts, span, draw)
     period = incident.since, incident.closed_at or span.end
-    if incident.opened_at < record.began and not incident.disruptions:
-        text = older_service.service_text(service, period)
-    else:
-        # The history has all disruptions, and the latest version of those that still go on.
-        stored = (one for one in record.during(*period) if incident.open or one.until <= period[1])
-        disruptions = merge(incident.disruptions, stored)
-        text = " ".join(impact_sentences(disruptions, over=not incident.open)) or NOTHING_MEASURED
+    # The history has all disruptions, and the latest version of those that still go on.
+    stored = (one for one in record.during(*period) if incident.open or one.until <= period[1])
+    sentences = impact_sentences(merge(incident.disruptions, stored), over=not incident.open)
+    text = " ".join(sentences or service_sentences(service, period))
+    text = text or _no_impact_text(incident, record, service)
     chart = await cause_chart(incident, span, draw)
     if (culprit := await culprit_chart(incident, span, draw)) and chart is None:
         chart = await latency_chart(incident, span, draw)
     return Picture(span, chart, service, text, culprit)
 
 
+def _no_impact_text(
+    incident: Incident, record: ServiceRecord, service: Sequence[MemberService]
+) -> str:
+    """Claim no more than was kept. A history in a Prometheus has neither record nor verdicts."""
+    if record.began <= incident.opened_at:
+        return NOTHING_MEASURED
+    is_known = any(one.periods[0].begin <= incident.opened_at for one in service)
+    return "No etcd member stopped serving clients." if is_known else ""
+
+
 async def read_course(
     incident: Incident,
     events: Sequence[Event],
-    record: ServiceRecord,
+    service: Sequence[MemberService],
     verdicts: Sequence[Event],
     now: float,
     draw: Draw,
 ) -> Course:
-    """``events``: those of the incident. ``record``, ``verdicts``: as for its picture."""
-    service = await _service(incident, record, verdicts, picture_span(incident, now), draw)
+    """``events``: those of the incident. ``service``, ``verdicts``: those of its picture."""
     changes = await draw(actions.CHARTS, actions.span_of(incident, now))
     done = actions.actions_of(incident, changes, verdicts)
     return Course(
@@ -96,12 +105,10 @@ async def read_course(
     )
 
 
-async def _service(
-    incident: Incident, record: ServiceRecord, verdicts: Sequence[Event], span: TimeSpan, draw: Draw
+def members_service(
+    incident: Incident, record: ServiceRecord, verdicts: Sequence[Event], span: TimeSpan
 ) -> tuple[MemberService, ...]:
-    if incident.opened_at < record.began:
-        observed = await draw(older_service.OBSERVED_CHARTS, span)
-        return older_service.service_by_verdicts(verdicts, span, observed)
+    """``verdicts``: those of the span, after the one that held at its beginning."""
     listed = (one for event in verdicts if event.verdict for one in event.verdict.members)
     names = {one.id: one.name for one in listed if not one.is_learner} or incident.names
     # The newest evaluation is a moment old, which is no gap.

@@ -10,8 +10,11 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
+from etcdscope.store.migration.members import by_verdicts
 from etcdscope.surfaces.view.chart_data import TimeSpan
+from etcdscope.surfaces.view.course import members_service
 from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.surfaces.view.service import MemberService
 from etcdscope.surfaces.view.verdicts import stored_verdicts, verdicts_in
 
 # Events in memory without a data directory: some hundred incidents.
@@ -100,6 +103,16 @@ class IncidentHistory:
             begin = max(recent.began, recent.until - KEEP_SECONDS)
             recent = replace(recent, spans=((begin, recent.until),))
         return ServiceRecord.joined((*stored, recent))
+
+    async def service(self, incident: Incident, span: TimeSpan) -> tuple[MemberService, ...]:
+        """Return when each member served. Before the record begins, the verdicts tell that."""
+        record, verdicts = await self.record(span), await self.verdicts_since(span)
+        if archive := self._watched.archive:
+            keys = await self._names()
+            earlier = await archive.members_before(record, keys, (span.begin, span.end))
+        else:
+            earlier = by_verdicts(verdicts, (span.begin, min(span.end, record.began)))
+        return members_service(incident, record.updated(earlier), verdicts, span)
 
     def _in_memory(self) -> list[Incident]:
         """Return the latest version of each incident that is open or was reported recently."""

@@ -8,9 +8,16 @@ from typing import Final
 from etcdscope.model.disruption import Disruption, Harm, Interval, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER, Subject
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import elapsed, join_with_and
+from etcdscope.model.text.impact import ALIKE_SECONDS
 from etcdscope.surfaces.view.shapes import ServesWord
 
 _WORST_FIRST: Final[Sequence[ServesWord]] = ("not at all", "reads only", "badly", "unknown")
+_FAILURES: Final[Mapping[ServesWord, str]] = {
+    "not at all": "did not serve clients",
+    "reads only": "refused writes",
+    "badly": "served clients slowly or with errors",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +46,7 @@ def service_of(
 ) -> tuple[MemberService, ...]:
     """Return these members by name. Time that the record does not cover is unknown."""
     found = (
-        MemberService(member, name, joined_periods(_periods(record, member, span)))
+        MemberService(member, name, _joined(_periods(record, member, span)))
         for member, name in names.items()
     )
     return tuple(sorted((one for one in found if one.periods), key=lambda one: (one.name, one.id)))
@@ -86,7 +93,7 @@ def _serves(one: Disruption) -> ServesWord:
     return "badly"
 
 
-def joined_periods(periods: Iterable[Period]) -> tuple[Period, ...]:
+def _joined(periods: Iterable[Period]) -> tuple[Period, ...]:
     joined: list[Period] = []
     for one in periods:
         if joined and replace(joined[-1], begin=joined[-1].end, end=one.end) == one:
@@ -94,3 +101,30 @@ def joined_periods(periods: Iterable[Period]) -> tuple[Period, ...]:
         else:
             joined.append(one)
     return tuple(joined)
+
+
+def service_sentences(service: Sequence[MemberService], span: Interval) -> list[str]:
+    """Return for how long which members did not serve well in the span."""
+    sentences = [
+        f"{names} {verb} for {elapsed(seconds)}."
+        for serves, verb in _FAILURES.items()
+        for names, seconds in _alike(service, serves, span)
+    ]
+    unknown = [
+        f"Whether {names} served clients is unknown for {elapsed(seconds)}."
+        for names, seconds in _alike(service, "unknown", span)
+        if seconds > ALIKE_SECONDS
+    ]
+    return sentences + unknown
+
+
+def _alike(
+    service: Sequence[MemberService], serves: ServesWord, span: Interval
+) -> Iterator[tuple[str, float]]:
+    """Yield the names of the members that served in this way for equally long, and the time."""
+    times = [(one.name, seconds) for one in service if (seconds := one.seconds(serves, span)) >= 1]
+    while times:
+        longest = max(seconds for _, seconds in times)
+        names = [name for name, seconds in times if longest - seconds < ALIKE_SECONDS]
+        times = [(name, seconds) for name, seconds in times if longest - seconds >= ALIKE_SECONDS]
+        yield join_with_and(names), longest

@@ -248,7 +248,7 @@ class HistoryHandlers:
         course = await read_course(
             incident,
             await history.events_of(incident),
-            await history.record(span),
+            await history.service(incident, span),
             await history.verdicts_since(span),
             now,
             partial(self._draw_span, presenter),
@@ -272,9 +272,9 @@ class HistoryHandlers:
     async def picture(self, call: Call[NoQuery]) -> PictureObject:
         presenter, history, incident = await self._find_incident(call)
         span = picture_span(incident, self.now())
-        record, verdicts = await history.record(span), await history.verdicts_since(span)
+        record, service = await history.record(span), await history.service(incident, span)
         draw = partial(self._draw_span, presenter)
-        found = await read_picture(incident, record, verdicts, span, draw)
+        found = await read_picture(incident, record, service, span, draw)
         return picture_object(found, presenter.watched.state())
 
     async def _find_incident(

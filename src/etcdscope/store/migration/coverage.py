@@ -1,6 +1,6 @@
-"""Reads from the hourly summaries in which hours a cluster was sampled without a gap."""
+"""Reads when a cluster was sampled: from its hourly summaries, or from the samples."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -8,12 +8,14 @@ import apsw
 import numpy as np
 from numpy.typing import NDArray
 
+from etcdscope.model.disruption import Interval
 from etcdscope.store import summaries
-from etcdscope.store.charts import fresh_rows
+from etcdscope.store.charts import Wanted, draw, fresh_rows, known_series
 from etcdscope.store.chunks import LENGTH, Floats
 from etcdscope.store.database import rows
 from etcdscope.store.hours import HOURS_A_DAY, sampling_of
 from etcdscope.store.sampler import SLOT
+from etcdscope.store.series import Points
 
 Flags = NDArray[np.bool_]
 # The usual number of samples in an hour is taken from so many further hours on each side.
@@ -50,6 +52,21 @@ def read(
             never_zero |= has_all & (lowest[own] > 0)
         found[signal] = Coverage(sampled, complete, never_zero)
     return found
+
+
+def highest(
+    connection: apsw.Connection,
+    clusters: Sequence[int],
+    signals: Collection[str],
+    span: Interval,
+    step: float,
+) -> Iterator[tuple[str, Points]]:
+    """Yield each series of these signals, as its signal and its highest value in each step."""
+    for cluster in clusters:
+        known = (one for one in known_series(connection, cluster) if one.signal in signals)
+        wanted = [Wanted(one.member, one.signal, one.key, "max") for one in known]
+        lines = draw(connection, cluster, wanted, span, step)
+        yield from zip((one.signal for one in wanted), lines, strict=True)
 
 
 def _has_all_samples(counts: Floats, seconds: Floats) -> Flags:
