@@ -70,6 +70,7 @@ def _verdict_event(story: Story, at: float) -> Event:
             Role.LEADER if member == leader else Role.FOLLOWER,
             reachable=True,
             version=story.version_at(at, number),
+            mark=number,
         )
         for number, (member, name) in enumerate(NAMES.items())
     )

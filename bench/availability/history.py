@@ -14,6 +14,7 @@ from bench.availability.story import DAY, KEY, NAMES, Story
 from etcdscope.app.report_text import report_text
 from etcdscope.diagnose.step import State
 from etcdscope.model.persisted import KnownMember, PersistedState
+from etcdscope.model.roster import RosterEntry
 from etcdscope.model.signal import TABLE, Kind
 from etcdscope.model.values.kubernetes import KubernetesUse
 from etcdscope.store import ledger
@@ -43,7 +44,10 @@ def write_story(
 def write_record(directory: Path, story: Story, target: float | None = None) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     members = tuple(KnownMember(*one) for one in NAMES.items())
-    state = PersistedState(KEY, KEY, members=members, kubernetes=KubernetesUse.ALL.value)
+    roster = tuple(RosterEntry(*one, mark) for mark, one in enumerate(NAMES.items()))
+    state = PersistedState(
+        KEY, KEY, members=members, roster=roster, kubernetes=KubernetesUse.ALL.value
+    )
     batch = batch_of(story)
     values = {MEMORY: state, NAME: CLUSTER_NAME, AVAILABILITY_TARGET: target}
     batch.memory = {key: ledger.packed(value) for key, value in values.items()}

@@ -85,7 +85,7 @@ VERDICT = Verdict(
     term=7,
     members=(
         MemberState(M1, "m1", "http://127.0.0.1:2379", Role.LEADER, reachable=True, term=7),
-        MemberState("a1", "", "", Role.UNKNOWN, why_not="it was never started"),
+        MemberState("a1", "", "", Role.UNKNOWN, why_not="it was never started", mark=1),
     ),
 )
 BLIND_SPOT = BlindSpot("metrics", Subject.member("a1"), "refused", hides=("wal-fsync-slow",))
@@ -297,6 +297,7 @@ def test_a_verdict_names_the_leader() -> None:
         "is_learner": False,
         "reachable": False,
         "why_not": "it was never started",
+        "mark": 1,
     }
 
 

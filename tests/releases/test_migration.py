@@ -2,6 +2,7 @@
 
 import json
 from contextlib import closing
+from math import inf
 
 import pytest
 from tests.releases.test_stored_data import sql
@@ -9,7 +10,9 @@ from tests.releases.test_stored_data import sql
 from etcdscope.app.report_text import report_text
 from etcdscope.model.commands.report import ReportRequest
 from etcdscope.model.protocols import StoreError
+from etcdscope.store.archive import Archive
 from etcdscope.store.database import FILE, open_for_reading, open_for_writing
+from etcdscope.store.persisted import MEMORY
 from etcdscope.store.schema import FORMAT
 
 TABLES = "SELECT name FROM pragma_table_list WHERE name NOT LIKE 'sqlite%'"
@@ -61,3 +64,18 @@ def test_an_interrupted_conversion_leaves_the_file_as_it_was(release_without_rec
     sql(directory, "DROP TABLE disruption_by_end")
     open_for_writing(directory / FILE).close()
     assert sql(directory, "PRAGMA user_version") == FORMAT
+
+
+async def test_decoded_values_have_the_fields_that_their_release_lacked(release):
+    async with Archive.open(release / "single") as archive:
+        keys = await archive.clusters()
+        events = [one for key in keys for one in await archive.events(key, 0, inf)]
+        (state,) = (await archive.recall_all(MEMORY)).values()
+    verdict = next(one.verdict for one in reversed(events) if one.verdict)
+    down = next(e.incident for e in events if e.incident and e.incident.cause == "member-down")
+
+    expected = {("m1", 0), ("m2", 1), ("m3", 2)}
+    assert {(one.name, one.mark) for one in verdict.members} == expected
+    assert {(one.name, one.mark) for one in state.roster} == expected
+    assert down.risk
+    assert down.impact.endswith(down.risk)

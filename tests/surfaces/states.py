@@ -47,6 +47,7 @@ def members(count: int = 3, leader: int = 1) -> tuple[MemberState, ...]:
             committed_index=88_120 - i,
             applied_index=88_120 - i,
             lag_entries=i,
+            mark=i,
             db_bytes=1_200_000_000,
             db_in_use_bytes=900_000_000,
             quota_bytes=2_000_000_000,
@@ -86,7 +87,12 @@ def healthy(count: int = 3) -> Verdict:
 
 def gone(row: MemberState, why: str) -> MemberState:
     return MemberState(
-        id=row.id, name=row.name, endpoint=row.endpoint, role=Role.UNKNOWN, why_not=why
+        id=row.id,
+        name=row.name,
+        endpoint=row.endpoint,
+        role=Role.UNKNOWN,
+        why_not=why,
+        mark=row.mark,
     )
 
 

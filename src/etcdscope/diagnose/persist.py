@@ -85,7 +85,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         platform=current_platform(window, persisted.platform),
         fillers=persisted.fillers,
         closures=persisted.closures,
-        roster=updated_roster(persisted.known_roster(), window.members),
+        roster=updated_roster(persisted.roster, window.members),
         kubernetes=current_use(window, persisted.kubernetes),
         record=persisted.record,
     )

@@ -102,12 +102,11 @@ class Incident(Struct, frozen=True):
     ``ended_by``: what closed the incident, if that is known.
     ``outage_began_at``, ``outage_ended_at``: its latest outage, as the service record has it. The
         end is None while it lasts.
-    ``disruptions``: those of the service record since it began. The data of earlier
-        releases has none, and its ``impact`` was looked up from the cause.
+    ``disruptions``: those of the service record since it began.
     ``impact``: the sentences on its disruptions, and then ``risk``, which is what its cause can do.
     ``episode``: the latest period in which the fault itself was a warning or critical.
     ``closure``: set if a person has closed the incident as intended.
-    ``title_parts``: None in the data of earlier releases.
+    ``title_parts``: None where only the summary is known, as in a history in a Prometheus.
     ``clients_get``: the clause on the clients' requests with which the summary begins, if any.
     """
 
@@ -231,7 +230,7 @@ class MemberState(Struct, frozen=True):
     condition: str = ""  # of its status, as is the next field; empty in earlier releases' data
     serves: str = ""
     condition_since: float | None = None
-    mark: int | None = None  # selects its colour and shape; see model/roster.py
+    mark: int = 0  # selects its colour and shape; see model/roster.py
     high_values: tuple[HighValue, ...] = ()
 
 
@@ -278,9 +277,8 @@ class Verdict(Struct, frozen=True):
 
     @property
     def marks(self) -> dict[str, int]:
-        """Return the members' marks by hex id. Those of earlier releases are numbered by name."""
-        members = enumerate(self.members_by_name)
-        return {m.id: place if m.mark is None else m.mark for place, m in members}
+        """Return the members' marks by hex id."""
+        return {member.id: member.mark for member in self.members}
 
     @property
     def members_by_name(self) -> list[MemberState]:

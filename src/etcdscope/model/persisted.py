@@ -5,9 +5,9 @@ from typing import Final
 from msgspec import Struct, field
 
 from etcdscope.model.closure import Closure
-from etcdscope.model.cluster import Certificate, Member
+from etcdscope.model.cluster import Certificate
 from etcdscope.model.disruption import ServiceRecord
-from etcdscope.model.roster import Roster, RosterEntry, updated_roster
+from etcdscope.model.roster import RosterEntry
 from etcdscope.model.values.location import MemberLocation
 
 # Marks a change that happened while etcdscope was not running.
@@ -98,13 +98,6 @@ class PersistedState(Struct, frozen=True):
     roster: tuple[RosterEntry, ...] = ()
     kubernetes: str = ""
     record: ServiceRecord = field(default_factory=ServiceRecord)
-
-    def known_roster(self) -> Roster:
-        """Return the roster. Earlier releases saved none, so theirs is made from the members."""
-        if self.roster:
-            return self.roster
-        members = [Member(m.id, m.name, m.peer_urls, m.client_urls) for m in self.members]
-        return updated_roster((), members)
 
     def member(self, member_id: str) -> KnownMember | None:
         return next((m for m in self.members if m.id == member_id), None)

@@ -11,6 +11,7 @@ from operator import call
 from types import UnionType
 from typing import Any, Final, Literal, Union, get_args, get_type_hints
 
+from etcdscope.store.migration.values import COMPLETIONS
 from etcdscope.store.stored_types import FORMER_TYPES, STORED_FIELDS, STORED_TYPES
 
 _TAG: Final = "!"
@@ -87,7 +88,7 @@ _BUILTIN: Final[Mapping[str, Callable[[Any], Any]]] = {
 def made(value: Plain) -> Made:
     """Convert the result of ``plain`` back. Errors: ``UnknownFact``.
 
-    Unknown fields are ignored, missing ones get their default.
+    Unknown fields are ignored, missing ones are filled in or get their default.
     """
     if isinstance(value, list):
         return tuple([made(item) for item in value])
@@ -102,7 +103,8 @@ def made(value: Plain) -> Made:
         kind: Any = _CLASS_OF[tag]
         if issubclass(kind, Enum):
             return kind(made(value["="]))
-        return kind(**_checked_fields(kind, value))
+        record = kind(**_checked_fields(kind, value))
+        return COMPLETIONS[kind](record, value) if kind in COMPLETIONS else record
     except (TypeError, ValueError, KeyError, AttributeError, NameError) as error:
         raise UnknownFact(f"{value.get(_TAG)}: {error}") from error
 

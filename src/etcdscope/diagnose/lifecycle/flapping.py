@@ -71,7 +71,7 @@ def _is_same_warning(finding: Finding, incident: Incident) -> bool:
 
 
 def _episode_span(closed: Incident) -> SeenSpan:
-    """Earlier releases have stored no episode."""
+    """An incident that was resumed from a Prometheus, and not found again, has no episode."""
     return closed.episode.span if closed.episode else SeenSpan(closed.opened_at, closed.opened_at)
 
 

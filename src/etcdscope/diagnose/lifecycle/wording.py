@@ -141,7 +141,7 @@ def _clients_get(track: Track) -> str:
 
 
 def stored_clients_get(summary: str) -> str:
-    """Return ``clients_get`` where only the text is known, as in the data of earlier releases."""
+    """Return ``clients_get`` where only the text is known, as in a history in a Prometheus."""
     return next((clause for clause in OF_ALL_CLIENTS if summary.startswith(clause)), "")
 
 

@@ -57,7 +57,9 @@ def ended_a_controller(fault: OpenFault) -> Decision | None:
 
 def duration_unknown(fault: OpenFault) -> Decision | None:
     if fault.incident.episode is None:
-        return Decision(Action.SEND, "an earlier version has stored it without its duration")
+        return Decision(
+            Action.SEND, "it was resumed after a restart, and its duration is not known"
+        )
     return None
 
 

@@ -152,7 +152,7 @@ class Window(Struct, frozen=True):
     @cached_per_window
     def roster(self) -> Mapping[str, RosterEntry]:
         """Return the names and marks of the present and former members, by id."""
-        roster = updated_roster(self.persisted.known_roster(), self.members)
+        roster = updated_roster(self.persisted.roster, self.members)
         return {entry.id: entry for entry in roster}
 
     # --- values --------------------------------------------------------------------------------

@@ -128,7 +128,7 @@ async def stored_clusters(archive: Archive) -> list[StoredCluster]:
         StoredCluster(
             name,
             tuple(keys),
-            {m.id: m.name for key in keys if key in states for m in states[key].known_roster()},
+            {m.id: m.name for key in keys if key in states for m in states[key].roster},
             any(key in states and states[key].kubernetes == KubernetesUse.ALL for key in keys),
             "" if name in names.values() else contexts.get(name) or _alias(states.get(name)),
         )

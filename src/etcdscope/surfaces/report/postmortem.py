@@ -135,8 +135,6 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
         yield picture.service_text
     if incident.risk:
         yield f"The risk, as reported at that time: {incident.risk}"
-    elif incident.impact and not incident.disruptions:  # of an earlier release
-        yield f"As reported at that time: {incident.impact}"
     yield from availability_of(cluster, (began_at(incident), marked[1]), zone)
     yield HeadingBlock(2, "Timeline")
     rows = [

@@ -72,7 +72,7 @@ def _candidates(incident: Incident) -> Iterator[tuple[Evidence, Chart]]:
 
 
 def _signal_of(evidence: Evidence) -> Signal | None:
-    """Earlier releases stored only a name such as ``wal_fsync_p90``, which extends the signal's."""
+    """Some evidence has only a name such as ``wal_fsync_p99``, which extends its signal's."""
     name = evidence.derived_from or evidence.signal
     while name and name not in TABLE:
         name = name.rpartition("_")[0]

@@ -209,7 +209,7 @@ def _window_of(members: Sequence[MemberState], persisted: PersistedState) -> Win
             for m in members
         ),
         endpoints={m.endpoint: m.id for m in members if m.endpoint},
-        persisted=PersistedState(roster=persisted.known_roster()),
+        persisted=PersistedState(roster=persisted.roster),
     )
 
 
