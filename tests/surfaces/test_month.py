@@ -19,8 +19,8 @@ from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord
 from etcdscope.model.finding import CLUSTER
 from etcdscope.store import causes, ledger, samples, setups
 from etcdscope.store.database import FILE, open_for_reading, open_for_writing
+from etcdscope.store.estimates import outages
 from etcdscope.store.history import History
-from etcdscope.store.migration import outages
 from etcdscope.store.settings import StoreSettings
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents

@@ -18,7 +18,7 @@ from etcdscope.model.vitals import VitalSign
 from etcdscope.store import ledger
 from etcdscope.store.archive import Archive
 from etcdscope.store.database import FILE, open_for_writing
-from etcdscope.store.migration.members import by_verdicts
+from etcdscope.store.estimates.members import by_verdicts
 from etcdscope.surfaces.view import chart_data
 from etcdscope.surfaces.view.cause_chart import cause_chart, listed_charts
 from etcdscope.surfaces.view.chart_data import TimeSpan

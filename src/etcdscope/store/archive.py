@@ -28,8 +28,8 @@ from etcdscope.store import causes, charts, disruptions, flight, ledger, setups,
 from etcdscope.store.charts import Wanted
 from etcdscope.store.codec import FrameTally
 from etcdscope.store.database import FILE, open_for_reading, translated
+from etcdscope.store.estimates import members, outages
 from etcdscope.store.facts import Made, UnknownFact
-from etcdscope.store.migration import members, outages
 from etcdscope.store.series import Points, Run
 from etcdscope.store.unreadable import report_unreadable
 from etcdscope.store.worker import Worker

@@ -1,5 +1,4 @@
-"""Converts what earlier releases have stored, so that readers know only the present form.
+"""Converts the tables and values of earlier releases, so that readers know only the present form.
 
-Only the agent changes a file, and only its tables. Values and the service record are converted in
-memory, for the rows and the period that are read.
+Only the agent changes a file, and only its tables. Everything else is converted in memory.
 """

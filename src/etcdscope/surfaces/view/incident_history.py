@@ -10,7 +10,7 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
-from etcdscope.store.migration.members import by_verdicts
+from etcdscope.store.estimates.members import by_verdicts
 from etcdscope.surfaces.view.chart_data import TimeSpan
 from etcdscope.surfaces.view.course import members_service
 from etcdscope.surfaces.view.handle import ClusterHandle

@@ -32,8 +32,8 @@ from etcdscope.model.signal import DB_BYTES, HAS_LEADER, LINEARIZABLE_OK, LOOP_L
 from etcdscope.model.timeseries.hourly import HOUR_SECONDS
 from etcdscope.store import ledger, summaries
 from etcdscope.store.chunks import Floats
-from etcdscope.store.migration import coverage
-from etcdscope.store.migration.coverage import Flags, highest
+from etcdscope.store.estimates import coverage
+from etcdscope.store.estimates.coverage import Flags, highest
 from etcdscope.store.sampler import SLOT
 
 # Reads still work under an alarm, so only the incident shows that writes do not.

@@ -28,8 +28,8 @@ from etcdscope.model.incident import Event, EventKind, Level, MemberState, Verdi
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_BYTES, LOOP_LAG
 from etcdscope.model.status import Condition, Service
+from etcdscope.store.estimates.coverage import highest
 from etcdscope.store.ledger import read_values
-from etcdscope.store.migration.coverage import highest
 
 # One of these has samples while the agent runs, even if no member answers.
 _SIGNALS: Final = (LOOP_LAG.name, DB_BYTES.name)
