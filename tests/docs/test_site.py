@@ -86,14 +86,6 @@ def test_a_page_that_the_index_lacks_is_a_problem(page, tmp_path):
     ]
 
 
-def test_a_page_that_forwards_needs_no_row_in_the_index_but_a_working_link(tmp_path):
-    contents = contents_of(tmp_path, {"docs/old.md": "# Moved: flags\n\n[Here](usage.md#gone)"})
-
-    assert [*contents.problems()] == [
-        "docs/old.md: usage.md#gone is not a heading of docs/usage.md."
-    ]
-
-
 def test_a_mermaid_diagram_is_a_problem(tmp_path):
     contents = contents_of(tmp_path, {"docs/keys.md": "```mermaid\ngraph LR\n```"})
 

@@ -51,8 +51,8 @@ class Contents:
                     yield f"{page}: {address} is not a heading of {target}."
             yield from _loads_from_elsewhere(page, tokens)
         listed = {INDEX}.union(*self.sections().values())
-        for page, tokens in self.pages.items():
-            if page.startswith("docs/") and page not in listed and not _forwards(tokens):
+        for page in self.pages:
+            if page.startswith("docs/") and page not in listed:
                 yield f"{page} is missing from the navigation: add it to a section of {INDEX}."
 
 
@@ -63,11 +63,6 @@ def _loads_from_elsewhere(page: str, tokens: list[Token]) -> Iterator[str]:
             yield f"{page}: the picture {address} must be a file of the repository."
     if any(token.type == "fence" and token.info == "mermaid" for token in tokens):
         yield f"{page}: the site cannot draw a Mermaid diagram. Use a table or a picture."
-
-
-def _forwards(tokens: list[Token]) -> bool:
-    """Return whether a page only keeps an old address working."""
-    return any(token.content.startswith("Moved: ") for token in tokens[:2])
 
 
 def target_of(page: str, address: str) -> str | None:
