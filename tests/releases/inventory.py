@@ -1,6 +1,7 @@
 """Lists the interfaces of the installed version, one per line."""
 
 import json
+import re
 from dataclasses import fields
 from pathlib import Path
 
@@ -9,12 +10,12 @@ from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.monitor.agent_settings import Agent, agent_settings
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.etcd.settings import access_from
-from etcdscope.model.signal import TABLE
+from etcdscope.model.signal import TABLE, Kind
 from etcdscope.sinks.receivers import receivers
 from etcdscope.sinks.receivers.webhook import SECRET_VARIABLE
-from etcdscope.surfaces.view.charts import CHARTS
 
-SCHEMAS = Path(__file__).parents[2] / "schemas"
+ROOT = Path(__file__).parents[2]
+SCHEMAS = ROOT / "schemas"
 
 
 def command_lines(app, path=""):
@@ -34,8 +35,7 @@ def catalog_lines():
     for detector in DETECTORS:
         yield f"cause {detector.id}"
         yield from (f"limit {detector.id} {name}" for name in detector.limits.values)
-    yield from (f"chart {chart.id}" for chart in CHARTS)
-    yield from (f"signal {name}" for name in TABLE)
+    yield from (f"signal {name}" for name, signal in TABLE.items() if signal.kind is not Kind.FACT)
 
 
 def json_paths(schema, root, path="", inside=()):
@@ -101,3 +101,15 @@ def inventory():
         *schema_lines(SCHEMAS),
         *setting_lines(),
     }
+
+
+def documented():
+    """Return what the user docs show.
+
+    They refer to the schemas for routes and JSON, and give a rule for the names of variables and
+    of the signals in remote write.
+    """
+    pages = (ROOT / "README.md", ROOT / "lab" / "README.md", *ROOT.glob("docs/*.md"))
+    words = set(re.findall(r"[\w-]+", "\n".join(page.read_text() for page in pages)))
+    whole_kinds = ("route ", "json ", "variable ", "signal ")
+    return {one for one in inventory() if one.startswith(whole_kinds) or one.split()[-1] in words}

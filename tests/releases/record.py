@@ -5,6 +5,7 @@ Usage: python -m tests.releases.record NAME
 
 import asyncio
 import json
+import lzma
 import shutil
 import sys
 import tarfile
@@ -14,7 +15,7 @@ from tempfile import TemporaryDirectory
 
 import msgspec
 from tests.e2e.agents import Receiver, configured
-from tests.releases.inventory import inventory
+from tests.releases.inventory import documented
 from tests.releases.record_pair import observe_as_pair
 from tests.releases.specimens import specimens
 from tests.releases.test_stored_data import sql
@@ -95,9 +96,13 @@ def pack(work, name):
 
 
 def describe(work):
-    (work / "interfaces.txt").write_text("\n".join(sorted(inventory())) + "\n")
     values = [plain(value) for value in specimens(STORED_TYPES.values())]
     (work / "values.msgpack").write_bytes(msgspec.msgpack.encode(values))
+
+
+def record_interfaces(name):
+    with lzma.open(RELEASES / f"{name}.interfaces.xz", "xt") as file:
+        file.writelines(f"{line}\n" for line in sorted(documented()))
 
 
 async def add_pods(lab):
@@ -118,6 +123,7 @@ async def main(name):
             summarize(Path(work))
             describe(Path(work))
             pack(Path(work), name)
+    record_interfaces(name)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """The public JSON: the lines of ``watch --json`` and the object of ``check --json``.
 
-Fields may be added, never renamed or removed. Unknown values are omitted, never null or empty text.
+Unknown values are omitted, never null or empty text.
 Lists and booleans are always present, except ``alternatives`` (omitted if empty), ``recovering``
 (only if true) and ``cluster_name`` (only with several clusters). Times are ISO-8601 in UTC with
 milliseconds. Members have their name and their hex id. ``check`` contains incidents and blind spots

@@ -1,6 +1,6 @@
 """The output of ``etcdscope registry changes --json``, and of the route for the Load view.
 
-Fields may be added, never renamed. Unknown values are omitted, also an unknown ``writer``.
+Unknown values are omitted, also an unknown ``writer``.
 ``bytes`` is the size of the keys and values that were written.
 """
 

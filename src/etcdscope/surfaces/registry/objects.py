@@ -1,7 +1,6 @@
 """The output of ``etcdscope registry --json``.
 
-Fields may be added, never renamed. Unknown values are omitted. Sizes are bytes; ``bytes`` is the
-size of keys and values.
+Unknown values are omitted. Sizes are bytes; ``bytes`` is the size of keys and values.
 """
 
 from typing import Any, TypeVar

@@ -1,7 +1,6 @@
 """The output of ``etcdscope replay --prometheus URL --json``.
 
-Fields may be added, never renamed. Unknown values are omitted. Incidents are as ``watch --json``
-prints them.
+Unknown values are omitted. Incidents are as ``watch --json`` prints them.
 """
 
 from collections.abc import Sequence
