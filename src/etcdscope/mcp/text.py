@@ -4,18 +4,21 @@ import time
 from collections.abc import Iterator
 
 from etcdscope.mcp.clusters import ClusterListing
-from etcdscope.model.public.contract import CheckObject, EvidenceObject, IncidentLine, MemberObject
-from etcdscope.model.public.received import backup_status
+from etcdscope.model.public import received
+from etcdscope.model.public.contract import CheckObject, IncidentLine, MemberObject
 from etcdscope.model.public.reshaping import moment, parse_iso_time
 from etcdscope.model.status import Service
-from etcdscope.model.text.formatting import certainty, numbered_steps, signal_label, size, value
+from etcdscope.model.text.formatting import certainty, numbered_steps, size, value
+from etcdscope.model.text.incident_body import Topic, incident_body
 from etcdscope.surfaces.cluster_facts import distinct_versions, version_and_backup
 from etcdscope.surfaces.view.shapes import StoryObject
 
 
 def cluster_line(cluster: ClusterListing) -> str:
     labels = "".join(f" {name}={label}" for name, label in cluster.labels.items())
-    facts = version_and_backup(cluster.versions, backup_status(cluster.backup), time.time())
+    facts = version_and_backup(
+        cluster.versions, received.backup_status(cluster.backup), time.time()
+    )
     line = f"{cluster.key} [{cluster.level}{labels}] {cluster.headline}"
     return f"{line} ({facts})" if facts else line
 
@@ -23,7 +26,7 @@ def cluster_line(cluster: ClusterListing) -> str:
 def check_lines(check: CheckObject) -> Iterator[str]:
     """Yield an overview first, so that a long runbook hides no other incident."""
     versions = distinct_versions(member.version for member in check.members)
-    backup = backup_status(check.cluster.backup)
+    backup = received.backup_status(check.cluster.backup)
     if facts := version_and_backup(versions, backup, parse_iso_time(check.at)):
         yield facts
     yield from map(_member_line, check.members)
@@ -31,7 +34,7 @@ def check_lines(check: CheckObject) -> Iterator[str]:
     for spot in check.blind_spots:
         yield f"Not observed ({spot.source}): {spot.why} {spot.remedy or ''}".rstrip()
     for incident in check.incidents:
-        yield from _details(incident)
+        yield from _details(incident, {member.id: member.name for member in check.members})
 
 
 def incident_line(incident: IncidentLine) -> str:
@@ -45,36 +48,18 @@ def incident_line(incident: IncidentLine) -> str:
 
 
 def story_lines(story: StoryObject) -> Iterator[str]:
-    yield from _details(story.incident)
+    yield from _details(story.incident, {})
     yield "Timeline:"
     yield from (f"{moment(entry.at)} {entry.say}" for entry in story.story if not entry.restates)
 
 
-def _details(incident: IncidentLine) -> Iterator[str]:
-    yield f"Cause: {incident.cause} ({certainty(incident.confidence)}). {incident.summary}"
-    if incident.impact:
-        yield f"Impact: {incident.impact}"
-    yield from map(_evidence_line, incident.evidence)
-    if incident.effects:
-        yield f"Symptoms: {', '.join(incident.effects)}"
-    if incident.next_test:
-        yield f"To confirm: {incident.next_test}"
-    if incident.runbook:
-        yield "Steps:"
-        yield from numbered_steps(incident.runbook, "$ {}")
-
-
-def _evidence_line(evidence: EvidenceObject) -> str:
-    unit = evidence.unit or ""
-    parts = (
-        "Evidence:" if evidence.for_ else "Evidence against:",
-        evidence.member,
-        signal_label(evidence.signal),
-        value(evidence.value, unit),
-        None if evidence.limit is None else f"(threshold {value(evidence.limit, unit)})",
-        evidence.says and f"({evidence.says})",
-    )
-    return " ".join(filter(None, parts))
+def _details(line: IncidentLine, names: dict[str, str]) -> Iterator[str]:
+    body = incident_body(received.incident(line, names))
+    yield f"Cause: {line.cause} ({certainty(line.confidence)}). {line.summary}"
+    yield from body.labelled(Topic.EVIDENCE, Topic.AGAINST, Topic.EFFECTS, Topic.TEST, Topic.IMPACT)
+    if line.runbook:
+        yield f"{Topic.STEPS}:"
+        yield from numbered_steps(line.runbook, "$ {}")
 
 
 def _member_line(member: MemberObject) -> str:

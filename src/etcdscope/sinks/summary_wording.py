@@ -172,8 +172,7 @@ def _example(group: _Group, command: str) -> Iterator[str]:
         prefix = f"For example {first.cluster_title}: " if len(group.latest) > 1 else ""
         yield f"{prefix}{wording.headline(first)}"
         yield wording.summary(first)
-        if first.about.impact:
-            yield f"Impact: {first.about.impact}"
+        yield from wording.impact(first.about)
         yield from wording.first_step(first.about, command)
     elif group.state is _State.CLOSED:
         yield f"{first.cluster_title}: {first.about.note}"

@@ -8,8 +8,9 @@ from etcdscope.diagnose.lifecycle.wording import RECOVERING
 from etcdscope.model.incident import OTHER_CLUSTER, EventKind, Incident, Step
 from etcdscope.model.public.retrospect import began_at, over_at
 from etcdscope.model.runbook import outline
-from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
+from etcdscope.model.text.formatting import elapsed, moment, numbered_steps
 from etcdscope.model.text.impact import ALIKE_SECONDS, impact_text
+from etcdscope.model.text.incident_body import Topic, incident_body
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.title import capitalized
 from etcdscope.sinks.notification import Notification
@@ -86,7 +87,7 @@ def brief_details(message: Notification, command: str = "{}") -> list[str]:
         return _with_context(message, [_ending(incident), _past(message), *_present(message)])
     if message.state.past:  # the steps are for a fault that is present
         return _with_context(message, [impact_text(incident.disruptions, over=True), _IS_OVER])
-    lines = [summary(message), _impact(incident), *first_step(incident, command)]
+    lines = [summary(message), *impact(incident), *first_step(incident, command)]
     return _with_context(message, lines)
 
 
@@ -95,7 +96,7 @@ def versions(message: Notification, command: str) -> Iterator[list[str]]:
     yield brief_details(message, command)
     if message.kind is not EventKind.CLOSED and not message.state.past:
         step = [*map(one_line, first_step(message.about, command))]
-        yield _with_context(message, [_impact(message.about), *step])
+        yield _with_context(message, [*impact(message.about), *step])
         yield step
 
 
@@ -105,7 +106,7 @@ def full_details(message: Notification, command: str) -> list[str]:
     if message.kind is not EventKind.OPENED or message.state.past:
         return brief_details(message, command)
     steps = numbered_steps(incident.runbook, command)
-    lines = [summary(message), _impact(incident), *reasons(incident), *steps]
+    lines = [summary(message), *impact(incident), *reasons(incident), *steps]
     return _with_context(message, lines)
 
 
@@ -136,8 +137,8 @@ def _present(message: Notification) -> Iterator[str]:
         yield f"Now: {present.verdict}"
 
 
-def _impact(incident: Incident) -> str:
-    return incident.impact and f"Impact: {incident.impact}"
+def impact(incident: Incident) -> list[str]:
+    return incident_body(incident).labelled(Topic.IMPACT)
 
 
 def _ending(incident: Incident) -> str:
@@ -197,9 +198,7 @@ def utc_time(at: float) -> str:
 
 def reasons(incident: Incident) -> Iterator[str]:
     """Yield the evidence that supports the cause, a line each."""
-    for evidence in incident.evidence:
-        if evidence.for_:
-            yield f"• {format_evidence(evidence, incident.names)}"
+    yield from (f"• {text}" for text in incident_body(incident).texts(Topic.EVIDENCE))
 
 
 def header_text(text: str, max_length: int) -> str:

@@ -16,9 +16,10 @@ from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.finding import BlindSpot, Severity
 from etcdscope.model.incident import Incident, Level, Step, Verdict, needing_attention
 from etcdscope.model.records import replace
-from etcdscope.model.runbook import Outline, outline
+from etcdscope.model.runbook import outline
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and, subject_label
+from etcdscope.model.text.incident_body import DOUBTS, REASONS, WHAT_TO_DO, WHY, Body, Topic
 from etcdscope.surfaces.lines import (
     EMPTY,
     WrappedLine,
@@ -26,7 +27,6 @@ from etcdscope.surfaces.lines import (
     indented,
     line,
     runbook_lines,
-    step_lines,
 )
 from etcdscope.surfaces.members import members_in_one_line
 from etcdscope.surfaces.symbols import DIM, SEVERITIES
@@ -35,12 +35,13 @@ from etcdscope.surfaces.text import (
     accepted_lines,
     blind_spot_lines,
     cause_label,
-    doubt_lines,
-    evidence_lines,
+    entry_lines,
     facts_of_check,
+    folded_alternative,
     note_line,
     screen_lines,
     section,
+    shown_body,
     title_line,
     verdict_line,
 )
@@ -209,7 +210,7 @@ def _first_step(report: _Report) -> list[WrappedLine]:
     lines = _first_steps(steps, count, "above")
     if count < total:
         lines.append(line("  ", f"… Scroll up for {plural(total - count, 'more step')}."))
-    heading = f"what to do first, for {cause_label(fault)}"
+    heading = f"{WHAT_TO_DO} first, for {cause_label(fault)}"
     return [EMPTY, *indented(section(heading, lines), 2)]
 
 
@@ -238,40 +239,42 @@ def _fault_title(fault: Incident) -> WrappedLine:
 
 
 def _fault_lines(report: _Report, fault: Incident, shown: _Shown) -> list[WrappedLine]:
-    runbook = outline(fault.runbook)
+    body = shown_body(fault)
     about = about_incident(fault, report.at, report.zone, report.began)
-    why = [*evidence_lines(fault)[: shown.evidence], *(doubt_lines(fault) if shown.doubt else ())]
-    impact = [line("  ", fault.impact)] if shown.impact and fault.impact else []
-    is_complete = shown.verification and shown.steps == len(runbook.steps)
-    proof = [text for step in runbook.verification for text in step_lines("", step)]
+    why = entry_lines(body.select(*REASONS))[: shown.evidence]
+    why += entry_lines(body.select(*DOUBTS)) if shown.doubt else []
+    is_complete = shown.verification and shown.steps == len(body.entries(Topic.STEPS))
+
+    def whole(topic: Topic) -> list[WrappedLine]:
+        parts = body.select(topic)
+        return [text for one in parts for text in section(one.heading, entry_lines([one]))]
+
     lines = [
-        line("", ("why", "bold"), (f" ({about.plain})", DIM)) if why else line("", about),
+        line("", (WHY, "bold"), (f" ({about.plain})", DIM)) if why else line("", about),
         *why,
-        *section("what it means", impact),
-        *section("what to do", _what_to_do(runbook, shown)),
-        *section("how to see that it worked", proof if is_complete else []),
+        *(whole(Topic.IMPACT) if shown.impact else ()),
+        *section(WHAT_TO_DO, _what_to_do(fault, body, shown)),
+        *(whole(Topic.VERIFICATION) if is_complete else ()),
     ]
     return indented(lines, 2)
 
 
-def _what_to_do(runbook: Outline, shown: _Shown) -> list[WrappedLine]:
-    lines = _first_steps(runbook.steps, shown.steps, "with --verbose")
-    hidden = len(runbook.steps) - shown.steps
-    listed = runbook.alternatives if shown.alternatives and not hidden else ()
+def _what_to_do(fault: Incident, body: Body, shown: _Shown) -> list[WrappedLine]:
+    steps, alternatives = outline(fault.runbook).steps, body.entries(Topic.ALTERNATIVES)
+    lines = _first_steps(steps, shown.steps, "with --verbose")
+    hidden = len(steps) - shown.steps
+    listed = alternatives if shown.alternatives and not hidden else []
     left_out = [
         plural(number, noun)
         for number, noun in (
             (hidden, "more step"),
-            (len(runbook.alternatives) - len(listed), "alternative"),
+            (len(alternatives) - len(listed), "alternative"),
         )
         if number
     ]
     if left_out:
         lines.append(line("  ", f"… --verbose has {join_with_and(left_out)}."))
-    for alternative in listed:
-        pointer = f" ({plural(len(alternative.steps), 'step')} in --verbose)"
-        lines.append(line(f"  {alternative.letter}. ", alternative.title, (pointer, DIM)))
-    return lines
+    return [*lines, *(folded_alternative(one, " in --verbose") for one in listed)]
 
 
 def _first_steps(steps: Sequence[Step], count: int, rest: str) -> list[WrappedLine]:

@@ -5,13 +5,14 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import tzinfo
+from itertools import groupby
 from math import ceil
 
 from rich.text import Text
 
 from etcdscope.detect.status.wording import NO_MEMBER_SERVES
 from etcdscope.model.commands.change_wording import plural
-from etcdscope.model.finding import Alternative, BlindSpot, Evidence, Severity
+from etcdscope.model.finding import BlindSpot, Severity
 from etcdscope.model.incident import (
     Event,
     EventKind,
@@ -21,7 +22,7 @@ from etcdscope.model.incident import (
     needing_attention,
 )
 from etcdscope.model.public.retrospect import lasted, present_outage_since
-from etcdscope.model.runbook import AlternativeSteps, outline
+from etcdscope.model.records import replace
 from etcdscope.model.status import Condition
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import (
@@ -29,13 +30,12 @@ from etcdscope.model.text.formatting import (
     clock,
     day,
     elapsed,
-    format_evidence,
     join_with_and,
     member_name,
-    share,
     subject_label,
     zone_name,
 )
+from etcdscope.model.text.incident_body import Body, Entry, Section, Topic, incident_body
 from etcdscope.surfaces.cluster_facts import version_and_backup, versions_of
 from etcdscope.surfaces.lines import (
     EMPTY,
@@ -44,13 +44,12 @@ from etcdscope.surfaces.lines import (
     fold,
     indented,
     line,
-    runbook_lines,
     step_lines,
 )
 from etcdscope.surfaces.members import down_members, margin_and_quorum, rows
 from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign, incident_sign
 
-# Above this confidence, alternatives are not shown.
+# Above this confidence, other possible causes are not shown.
 SURE = 0.9
 # Blind spots name this many hidden causes, and count the others.
 NAMED = 4
@@ -59,6 +58,15 @@ SCREEN_LINES = 22
 # Columns of the event's name in `watch`; the following lines are indented to it.
 WORD = 8
 INDENT = len("00:00:00  X ")
+# The sign and the words before an entry under "why".
+_MARKS = {
+    Topic.EVIDENCE: ("+", ""),
+    Topic.AGAINST: ("−", ""),
+    Topic.RULED_OUT: ("−", "not "),
+    Topic.EFFECTS: ("→", "explains "),
+    Topic.OTHER_CAUSES: ("~", "or "),
+    Topic.TEST: ("?", "to decide: "),
+}
 
 
 # --- check -------------------------------------------------------------------------------------
@@ -176,82 +184,51 @@ def cause_label(incident: Incident) -> str:
 
 
 def explanation(incident: Incident, *, how_to_expand: str = "") -> list[WrappedLine]:
-    """Return evidence, impact and runbook.
+    """Return the body of an incident.
 
     ``how_to_expand``: if there is a way, each alternative is one line without its steps.
     """
-    runbook = outline(incident.runbook)
-    verification = runbook.verification if incident.open else ()
-    return [
-        *section("why", _why(incident)),
-        *section("what it means", [line("  ", incident.impact)] if incident.impact else []),
-        *section(
-            "what to do" if incident.open else "steps at that time", runbook_lines(runbook.steps)
-        ),
-        *section(
-            "how to see that it worked",
-            [one for step in verification for one in step_lines("", step)],
-        ),
-        *section(
-            f"alternatives ({how_to_expand})" if how_to_expand else "alternatives",
-            [*_alternative_steps(runbook.alternatives, folded=bool(how_to_expand))],
-        ),
-    ]
+    lines: list[WrappedLine] = []
+    for heading, parts in groupby(shown_body(incident).sections, key=lambda part: part.heading):
+        sections = list(parts)
+        if how_to_expand and sections[0].topic is Topic.ALTERNATIVES:
+            folded = [folded_alternative(one) for one in sections[0].entries]
+            lines += section(f"{heading} ({how_to_expand})", folded)
+        else:
+            lines += section(heading, entry_lines(sections))
+    return lines
 
 
-def _alternative_steps(
-    alternatives: Sequence[AlternativeSteps], *, folded: bool
-) -> Iterator[WrappedLine]:
-    for one in alternatives:
-        if folded:
-            length = f" ({plural(len(one.steps), 'step')})"
-            yield line(f"  {one.letter}. ", one.title, (length, DIM))
-            continue
-        yield line(f"  {one.letter}. ", one.title)
-        for number, step in enumerate(one.steps, 1):
-            yield from step_lines(f"{one.letter}{number}.", step, "    ")
+def shown_body(incident: Incident) -> Body:
+    """Leave out the doubts about a cause that is almost certain, and the proof of a past repair."""
+    if incident.confidence >= SURE:
+        incident = replace(incident, alternatives=(), test=None)
+    topics = (topic for topic in Topic if incident.open or topic is not Topic.VERIFICATION)
+    return Body(tuple(incident_body(incident).select(*topics)))
 
 
 def section(title: str, lines: list[WrappedLine]) -> list[WrappedLine]:
     return [line("", (title, "bold")), *lines] if lines else []
 
 
-def _why(incident: Incident) -> list[WrappedLine]:
-    return [*evidence_lines(incident), *doubt_lines(incident)]
+def entry_lines(sections: Iterable[Section]) -> list[WrappedLine]:
+    return [text for one in sections for entry in one.entries for text in _entry(one.topic, entry)]
 
 
-def evidence_lines(incident: Incident) -> list[WrappedLine]:
-    """Return what supports the cause, what speaks against it, and what it explains."""
-    lines = [_fact(e, incident.names) for e in incident.evidence if e.for_]
-    lines += [_fact(e, incident.names) for e in incident.evidence if not e.for_]
-    lines += [line("  − ", f"not {r.cause}: {r.by}") for r in incident.ruled_out]
-    if incident.effects:
-        lines.append(line("  → ", f"explains {', '.join(incident.effects)}"))
-    return lines
+def _entry(topic: Topic, entry: Entry) -> Iterator[WrappedLine]:
+    if topic not in _MARKS:
+        yield from step_lines(entry.label, entry)
+        yield from (text for step in entry.steps for text in step_lines(step.label, step, "    "))
+        return
+    mark, words = _MARKS[topic]
+    yield line(f"  {mark} ", words, entry.say, (entry.source and f"  {entry.source}", DIM))
+    if entry.run:
+        yield command_line("       ", entry.run)
 
 
-def doubt_lines(incident: Incident) -> list[WrappedLine]:
-    """Return the other possible causes, and the test that decides."""
-    lines: list[WrappedLine] = []
-    if incident.confidence < SURE:
-        lines += [line("  ~ ", _alternative(a)) for a in incident.alternatives]
-    if incident.next_test:
-        lines.append(line("  ? ", f"to decide: {incident.next_test}"))
-    if incident.test and incident.test.run and incident.confidence < SURE:
-        lines.append(command_line("       ", incident.test.run))
-    return lines
-
-
-def _alternative(alternative: Alternative) -> str:
-    likely = share(alternative.confidence, 1)
-    return f"or {alternative.cause} ({likely}): {alternative.why}"
-
-
-def _fact(evidence: Evidence, names: Mapping[str, str]) -> WrappedLine:
-    source = f"  {evidence.source}" if evidence.source else ""
-    return line(
-        "  + " if evidence.for_ else "  − ", format_evidence(evidence, names), (source, DIM)
-    )
+def folded_alternative(entry: Entry, where: str = "") -> WrappedLine:
+    length = f" ({plural(len(entry.steps), 'step')}{where})"
+    return line(f"  {entry.label} ", entry.say, (length, DIM))
 
 
 # --- blind spots ---------------------------------------------------------------------------------

@@ -402,7 +402,7 @@ async def test_a_resolved_incident_has_the_steps_of_its_worst_moment():
     async with opened(timeline) as (app, pilot):
         await pilot.press("r")
         await pilot.pause()
-        assert "steps at that time" in text(app)
+        assert "steps recommended at that time" in text(app)
         assert "iotop" in text(app)
         assert "Delete the data." not in text(app)
 

@@ -7,6 +7,7 @@ from rich.text import Text
 from textual.binding import Binding, BindingType
 
 from etcdscope.model.public.reshaping import parse_iso_time
+from etcdscope.model.text.incident_body import PAST_STEPS, WHAT_TO_DO
 from etcdscope.surfaces.explain import explain, page
 from etcdscope.surfaces.tui import foot, keyspace, pages
 from etcdscope.surfaces.tui.cluster import INCIDENT, find
@@ -19,7 +20,7 @@ from etcdscope.surfaces.tui.views import BACK, HELP, QUIT, TextScreen
 
 # Keys are counted once an hour, but the first count should appear soon.
 REFRESH_SECONDS = 10.0
-_RUNBOOK = ("what to do", "steps at that time")
+_RUNBOOK = (WHAT_TO_DO, PAST_STEPS)
 
 
 class Commands(TextScreen):
