@@ -8,6 +8,7 @@ from rich.text import Text
 
 from etcdscope.model.incident import Level
 from etcdscope.model.text.formatting import clock, duration, host
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.symbols import CROWN, DIM, LEVELS, MARKS, Sign
 from etcdscope_lab.injection import FaultKind
@@ -20,6 +21,7 @@ def status_lines(
     """Return a running lab, and the variables that point etcdctl and etcdscope to it."""
     by_name = sorted(lab.members, key=lambda member: member.name)
     signs = {member.member_id: sign for member, sign in zip(by_name, cycle(MARKS))}
+    members = (_member(member, signs[member.member_id]) for member in lab.members)
     return fold(
         [
             line(
@@ -28,7 +30,7 @@ def status_lines(
                 (f"  {lab.network}, up since {clock(lab.started.timestamp(), zone)}", DIM),
             ),
             *([line("  distance: ", lab.distance)] if lab.distance else []),
-            *(_member(member, signs[member.member_id]) for member in lab.members),
+            *columns(members, indent=2, min_widths=[0, 10, 21], wrap_from=2),
             *([_load(lab.load)] if lab.load else []),
             *(_fault(fault, zone) for fault in lab.faults),
             *(line("  ", (problem, "red")) for problem in lab.problems),
@@ -39,11 +41,11 @@ def status_lines(
     )
 
 
-def _member(member: LabMemberStatus, sign: Sign) -> WrappedLine:
+def _member(member: LabMemberStatus, sign: Sign) -> list[Cell]:
     role = f"{CROWN} {member.role}" if member.role == "leader" else member.role
-    head = Text("  ").append(sign.shape, style=sign.style).append(f" {member.name}  {role:10}  ")
+    name = Text.assemble((sign.shape, sign.style), f" {member.name}")
     process = f"process {member.pid}" if member.pid else ""
-    return WrappedLine(head, Text.assemble(f"{host(member.client_url):21}  ", (process, DIM)))
+    return [name, role, host(member.client_url), (process, DIM)]
 
 
 def _load(load: LoadStatus) -> WrappedLine:
@@ -90,16 +92,14 @@ def _tls(lab: LabStatus) -> list[WrappedLine]:
 
 def fault_lines(kinds: Sequence[FaultKind], width: int | None = None) -> list[Text]:
     """Return two lines for each fault: what it does; its target, options and requirements."""
-    longest = max(len(kind.name) for kind in kinds)
-    lines: list[WrappedLine] = []
+    rows: list[list[Cell]] = []
     for kind in kinds:
         target = f"target {kind.target}" if kind.target else ""
         options = " ".join(f"{name}={value}" for name, value in kind.options.items())
         needs = f"needs {kind.needs}" if kind.needs_root else ""
         facts = " · ".join(filter(None, (target, options, needs)))
-        lines.append(WrappedLine(Text(f"{kind.name:{longest}}  ", style="bold"), Text(kind.doc)))
-        lines.append(WrappedLine(Text(" " * (longest + 2)), Text(facts, style=DIM)))
-    return fold(lines, width)
+        rows += [[(kind.name, "bold"), kind.doc], ["", (facts, DIM)]]
+    return fold(columns(rows, wrap_from=1), width)
 
 
 def fault_objects(kinds: Sequence[FaultKind]) -> list[dict[str, object]]:

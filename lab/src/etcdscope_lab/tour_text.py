@@ -7,6 +7,7 @@ from rich.text import Text
 
 from etcdscope.model.incident import Level
 from etcdscope.model.text.formatting import clock, duration
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.symbols import DIM, LEVELS, OK
 from etcdscope_lab.tour import StopResult
@@ -25,19 +26,12 @@ def caption(
 
 def summary(results: Sequence[StopResult]) -> list[Text]:
     """Return the table: each fault, the cause that was reported, and the times."""
-    rows = [_cells(result) for result in results]
-    widths = [max(len(row[i]) for row in (HEADS, *rows)) for i in range(len(HEADS))]
-    lines = [
-        Text("  ".join(f"{head:{widths[i]}}" for i, head in enumerate(HEADS)).rstrip(), style=DIM)
-    ]
-    for result, row in zip(results, rows, strict=True):
-        text = Text()
+    rows: list[list[Cell]] = [[(head, DIM) for head in HEADS]]
+    for result in results:
         sign = OK if result.correct else LEVELS[Level.CRITICAL]
-        for i, cell in enumerate(row):
-            text.append(f"{cell:{widths[i]}}  ", style=sign.style if HEADS[i] == "CORRECT" else "")
-        text.rstrip()
-        lines.append(text)
-    return lines
+        cells = zip(HEADS, _cells(result), strict=True)
+        rows.append([(cell, sign.style if head == "CORRECT" else "") for head, cell in cells])
+    return fold(columns(rows), None)
 
 
 def _cells(result: StopResult) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from etcdscope.model.incident_labels import of_the_cluster
 from etcdscope.model.public.retrospect import lasted, present_outage_since
 from etcdscope.model.text.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.surfaces.cluster_facts import versions_of
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.members import margin_and_quorum
 from etcdscope.surfaces.symbols import DIM, LEVELS, incident_sign
@@ -73,10 +74,14 @@ def incident_row(incident: Incident, now: float, width: int, zone: tzinfo | None
         else subject_label(incident.subject, incident.names)
     )
     cause, who = (28, 12) if width >= 100 else (20, 7)
-    text = Text(" ").append(f"{sign.shape} ", style=sign.style)
-    text.append(f"{clock(incident.since, zone)} ")
-    text.append(f"{incident.cause:{cause}.{cause}} ", style="bold" if incident.open else "")
-    text.append(f"{subject:{who}.{who}} {state:8} ")
-    text.append(f"{duration_of(incident, now):>6}  ")
-    text.append(incident.summary, style="" if incident.open else DIM)
-    return cut(text, width)
+    cells: list[Cell] = [
+        (sign.shape, sign.style),
+        clock(incident.since, zone),
+        (incident.cause[:cause], "bold" if incident.open else ""),
+        subject[:who],
+        state,
+        duration_of(incident, now),
+        (f" {incident.summary}", "" if incident.open else DIM),
+    ]
+    lines = columns([cells], indent=1, gap=1, right=[5], min_widths=[1, 8, cause, who, 8, 6])
+    return cut(fold(lines, None)[0], width)

@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from rich.cells import cell_len
-from rich.text import Text
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.commands.change_wording import plural
@@ -12,6 +11,7 @@ from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warn
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.text.formatting import duration, host, share, size
 from etcdscope.model.text.printable import truncate_middle
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.lines import WrappedLine, line
 from etcdscope.surfaces.symbols import CROWN, DIM, SEVERITIES, Sign, marks
 
@@ -157,28 +157,12 @@ def _database(member: MemberState) -> str:
 
 
 def _table(cells: Sequence[Sequence[Cell]], width: int | None) -> list[WrappedLine]:
-    widths = _column_widths(cells)
-    if width is not None and sum(widths) + 2 * len(widths) > width:
-        cells = [[(text.replace(" of quota)", ")"), style) for text, style in row] for row in cells]
-        widths = _column_widths(cells)
-    return [_row(row, widths) for row in cells]
-
-
-def _column_widths(cells: Sequence[Sequence[Cell]]) -> list[int]:
-    columns = max((len(row) for row in cells), default=0)
-    return [max(len(row[i][0]) for row in cells if i < len(row)) for i in range(columns)]
-
-
-def _row(row: Sequence[Cell], widths: Sequence[int]) -> WrappedLine:
-    """Return a row. Name and role stay in place, the other columns wrap."""
-    head, body = Text("  "), Text()
-    for index, (text, style) in enumerate(row):
-        part = head if index < 2 else body
-        part.append(f"{text:{widths[index]}}", style=style)
-        if part is head or index < len(row) - 1:
-            part.append("  ")
-    body.rstrip()
-    return WrappedLine(head, body)
+    """Name and role stay in place, the other columns wrap."""
+    lines = columns(cells, indent=2, wrap_from=2)
+    if width is None or all(one.head.cell_len + one.body.cell_len <= width for one in lines):
+        return lines
+    shorter = ([(text.replace(" of quota)", ")"), style) for text, style in row] for row in cells)
+    return columns(shorter, indent=2, wrap_from=2)
 
 
 def _healthy_line(

@@ -1,6 +1,6 @@
 """The members of a cluster as a table, with more columns on wider screens."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from rich.text import Text
@@ -9,7 +9,9 @@ from etcdscope.model.cluster import Role
 from etcdscope.model.high_value import Measure
 from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.text.formatting import count, duration, host, share, size
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.headline import cut
+from etcdscope.surfaces.lines import fold
 from etcdscope.surfaces.members import down_members, role
 from etcdscope.surfaces.symbols import DIM, Sign, marks, number_style
 
@@ -60,11 +62,9 @@ ENDPOINT = 108  # the minimum width of the screen for the endpoints
 
 
 def heading(width: int) -> Text:
-    heads = [f"{'MEMBER':{NAME}} {'ROLE':{ROLE}}"]
-    heads += [f"{c.head:>{c.width}}" for c in COLUMNS if c.min_screen_width <= width]
-    return cut(
-        Text(" " + " ".join(heads) + ("  ENDPOINT" if width >= ENDPOINT else ""), DIM), width
-    )
+    heads = ["MEMBER", "ROLE", *(column.head for column in _shown(width))]
+    heads += [" ENDPOINT"] * (width >= ENDPOINT)
+    return _line([(head, DIM) for head in heads], width)
 
 
 def rows(verdict: Verdict, width: int) -> Iterator[tuple[MemberState, Text]]:
@@ -72,33 +72,42 @@ def rows(verdict: Verdict, width: int) -> Iterator[tuple[MemberState, Text]]:
     down = down_members(verdict)
     signs = marks(verdict)
     for member in verdict.members_by_name:
-        row = _row(member, signs[member.id], down.get(member.id, ""), width)
-        if width >= ENDPOINT and member.reachable:
-            row.append(f" {host(member.endpoint)}", style=DIM)
-        yield member, cut(row, width)
+        cells = _cells(member, down.get(member.id, ""), width)
+        yield member, _line([_name(member, signs[member.id]), *cells], width)
+
+
+def _shown(width: int) -> list[Column]:
+    return [column for column in COLUMNS if column.min_screen_width <= width]
+
+
+def _line(cells: Sequence[Cell], width: int) -> Text:
+    """The widths are fixed, so that the columns stay in place while their numbers change."""
+    widths = [NAME, ROLE, *(column.width for column in _shown(width))]
+    lines = columns([cells], indent=1, gap=1, right=range(2, len(widths)), min_widths=widths)
+    return cut(fold(lines, None)[0], width)
 
 
 def marked(member: MemberState, sign: Sign) -> Text:
-    row = Text(" ").append(f"{sign.shape} ", style=sign.style)
-    works = member.reachable or member.seen_by_peers
-    return row.append(f"{member.name:7.7} ", style="" if works else "strike")
+    return Text.assemble(" ", _name(member, sign), " ")
 
 
-def _row(member: MemberState, sign: Sign, down: str, width: int) -> Text:
-    row = marked(member, sign)
+def _name(member: MemberState, sign: Sign) -> Text:
+    style = "" if member.reachable or member.seen_by_peers else "strike"
+    return Text.assemble((f"{sign.shape} ", sign.style), (f"{member.name:7.7}", style))
+
+
+def _cells(member: MemberState, down: str, width: int) -> Iterator[Cell]:
     if member.seen_by_peers and not down:
-        return row.append("not reachable from here; its peers see it", DIM)
-    if not member.reachable:
-        return row.append(f"{down or 'no response':{ROLE + 1}} ", "red").append(member.why_not, DIM)
-    if down:
-        row.append(f"{down:{ROLE}} ", style="red")
+        yield "not reachable from here; its peers see it", DIM
+    elif not member.reachable:
+        yield Text.assemble((f"{down or 'no response':{ROLE + 1}} ", "red"), (member.why_not, DIM))
     else:
-        row.append(f"{_role(member):{ROLE}} ", style="bold" if member.role is Role.LEADER else "")
-    for column in COLUMNS:
-        if column.min_screen_width <= width:
-            style = DIM if down else number_style(member, column.measure)
-            row.append(f"{column.cell(member):>{column.width}} ", style=style)
-    return row
+        style = "bold" if member.role is Role.LEADER else ""
+        yield (down, "red") if down else (_role(member), style)
+        for column in _shown(width):
+            yield column.cell(member), DIM if down else number_style(member, column.measure)
+        if width >= ENDPOINT:
+            yield f" {host(member.endpoint)}", DIM
 
 
 def _role(member: MemberState) -> str:

@@ -22,7 +22,6 @@ from etcdscope.cli.flags.agent_client import AgentFlags
 from etcdscope.cli.monitor.closing import close_at_agent
 from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
-from etcdscope.cli.terminal.columns import aligned
 from etcdscope.cli.terminal.output import notice, write_json
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
@@ -31,6 +30,7 @@ from etcdscope.inputs.weekly_windows import parse_days_and_times, parse_regional
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.matchers import parse_matchers
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.view.shapes import ClustersObject
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.silences import NewSilence, SilenceObject, SilencesObject
@@ -332,7 +332,7 @@ def _table(silences: Sequence[SilenceObject]) -> Iterator[str]:
         rows.append(
             (one.id, one.state, ", ".join(one.matchers), *when, one.created_by, one.comment)
         )
-    return aligned(rows)
+    return (line.body.plain for line in columns(rows))
 
 
 def _recurrence(one: SilenceObject) -> str:

@@ -15,7 +15,6 @@ from etcdscope.cli.configuration.file import Configuration, read
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN, receivers_of, verify_receivers
 from etcdscope.cli.configuration.thresholds import default_thresholds
-from etcdscope.cli.terminal.columns import aligned
 from etcdscope.cli.terminal.output import notice, write_json
 from etcdscope.diagnose.accepting import acceptance_of
 from etcdscope.inputs.errors import SettingsError
@@ -31,6 +30,7 @@ from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, CAUSE_LABELS, parse_matchers
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.tracking import ClusterLabels
+from etcdscope.surfaces.columns import columns
 
 _CAUSES_SHOWN: Final = 3
 
@@ -143,7 +143,8 @@ def _lines(labels: Mapping[str, str], found: Sequence[ReceiverRoute]) -> Iterato
     yield "Incident: " + " ".join(f"{name}={value}" for name, value in labels.items())
     if found:
         rows = [(one.receiver, _answer(one), ", ".join(one.matchers)) for one in found]
-        yield from aligned([("RECEIVER", "NOTIFIED", "MATCHERS"), *rows])
+        table = columns([("RECEIVER", "NOTIFIED", "MATCHERS"), *rows])
+        yield from (line.body.plain for line in table)
     if not any(route.notified for route in found):
         yield "Nobody would be notified."
 

@@ -25,10 +25,10 @@ from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import write_json
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.text.printable import one_line
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.trial import ReceiverReply, receivers_called, try_receiver
+from etcdscope.surfaces.columns import columns
 
 # The start and the end may each wait for another delivery, and then take a minute themselves.
 _DELIVERY_SECONDS: Final = 250.0
@@ -132,6 +132,7 @@ async def _try_all(
 
 def _print_reply(reply: ReceiverReply, width: int) -> None:
     state = "ok" if reply.ok else "FAILED"
-    line = f"{state:6}  {reply.receiver:{width}}  {reply.sent:9}  {reply.reply}"
-    sys.stdout.write(one_line(line) + "\n")
+    cells = state, reply.receiver, reply.sent, reply.reply
+    (line,) = columns([cells], min_widths=[6, width, 9])
+    sys.stdout.write(f"{line.body.plain}\n")
     sys.stdout.flush()

@@ -9,6 +9,7 @@ from rich.text import Text
 from etcdscope.model.commands.bench import BenchResult
 from etcdscope.model.text.formatting import duration
 from etcdscope.surfaces.bench.sentences import LEVEL_OF, Rows, remarks, tables
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.symbols import BARS, DIM, LEVELS
 
@@ -27,16 +28,14 @@ def result_text(result: BenchResult, width: int | None) -> list[Text]:
     return fold(lines, width)
 
 
-def _table(rows: Rows) -> Iterator[WrappedLine]:
-    first, *others = (max(map(len, column)) for column in zip(*rows, strict=True))
-    for index, (name, *cells) in enumerate(rows):
-        text = "  ".join([name.ljust(first), *map(str.rjust, cells, others)])
-        yield line("  ", (text, "" if index else DIM), whole=True)
+def _table(rows: Rows) -> list[WrappedLine]:
+    heads = [(head, DIM) for head in rows[0]]
+    return columns([heads, *rows[1:]], indent=2, right=range(1, len(heads)))
 
 
-def _chart(result: BenchResult, columns: int) -> Iterator[WrappedLine]:
+def _chart(result: BenchResult, room: int) -> Iterator[WrappedLine]:
     values = [interval.latency.p99 for interval in result.timeline]
-    merged = ceil(len(values) / columns)
+    merged = ceil(len(values) / room)
     values = [max(values[at : at + merged]) for at in range(0, len(values), merged)]
     top, levels = max(values) or 1.0, len(BARS)
     yield line("  ", ("p99 latency over time", DIM))

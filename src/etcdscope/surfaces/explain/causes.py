@@ -21,6 +21,7 @@ from etcdscope.model.text.formatting import count
 from etcdscope.model.text.regex import regex
 from etcdscope.reference.lookalikes import look_alikes
 from etcdscope.runbooks.incidents import cause_runbook
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 
@@ -35,12 +36,13 @@ def contents() -> list[tuple[str, str, str]]:
 def index(width: int | None = None) -> list[Text]:
     lines: list[WrappedLine] = []
     family = ""
-    column = max(len(d.id) for d in DETECTORS) + 2
-    for group, ident, says in contents():
+    causes = contents()
+    rows = columns((cause[1:] for cause in causes), indent=2, wrap_from=1)
+    for (group, _, _), row in zip(causes, rows, strict=True):
         if group != family:
             lines += [EMPTY] * bool(lines) + [line("", (group, "bold"))]
             family = group
-        lines.append(WrappedLine(Text(f"  {ident:{column}}"), Text(says)))
+        lines.append(row)
     return fold(lines, width)
 
 

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from rich.text import Text
 
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.explain.page import COMMANDS, RUNS_IN, TROUBLE, ManualPage
 from etcdscope.surfaces.explain.summary import PROBLEM_KINDS, is_heading, summary
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, command_line, fold, line
@@ -98,9 +99,8 @@ def _section(title: str, lines: Sequence[WrappedLine]) -> list[WrappedLine]:
 def _titled_lines(facts: Mapping[str, str]) -> list[WrappedLine]:
     if not facts:
         return []
-    column = max(map(len, facts)) + 2
-    rows = (WrappedLine(Text(f"  {t:{column}}", DIM), Text(text)) for t, text in facts.items())
-    return [EMPTY, *rows]
+    rows = ([(title, DIM), (text, "")] for title, text in facts.items())
+    return [EMPTY, *columns(rows, indent=2, wrap_from=1)]
 
 
 def _look_alikes(shown: ManualPage) -> list[WrappedLine]:

@@ -33,6 +33,7 @@ from etcdscope.model.values.logs import (
     LogEvent,
 )
 from etcdscope.reference import brief, messages
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.logs.digest import Episode, Log, LogDigest, is_probe
 from etcdscope.surfaces.logs.troubles import troubles, verdicts
@@ -189,26 +190,30 @@ def _timeline(digest: LogDigest, zone: tzinfo | None) -> list[WrappedLine]:
         e for e in digest.timeline if e.event.kind != "leader-elected" or e.event.term not in won
     ]
     alone = len(digest.logs) == 1
-    wide = max(len(_shortened(episode.log)) for episode in rows)
-    names = digest.names
     shown = rows if len(rows) <= MOST_ROWS else _most_severe(rows)
     lines = [line("", ("Timeline", "bold"))]
     today = ""
-    for episode in shown:
+    cells = (_episode_cells(episode, digest, zone) for episode in shown)
+    widths = [len("00:00:00–00:00:00")] if any(episode.since for episode in shown) else []
+    table = columns(cells, indent=2, gap=1, min_widths=widths, wrap_from=2 if alone else 3)
+    for episode, row in zip(shown, table, strict=True):
         if (date := _day(digest, episode.since, zone)) != today:
             lines.append(line("  ", (date, DIM)))
             today = date
-        until = clock(episode.until, zone) if episode.until - episode.since >= 1 else ""
-        span = f"{clock(episode.since, zone)}{'–' + until if until else '':<9}" * bool(
-            episode.since
-        )
-        whose = "" if alone else f" {_shortened(episode.log):<{wide}}"
-        head = Text.assemble(f"  {span}{whose} ", _sign(episode.event), " ")
-        lines.append(WrappedLine(head, Text(sentence(episode.event, episode.count, names))))
+        lines.append(row)
     if left := len(rows) - len(shown) + digest.dropped:
         omitted = f"{count(left)} less important episodes omitted; --json prints all."
         lines.append(line("  ", (omitted, DIM)))
     return lines
+
+
+def _episode_cells(episode: Episode, digest: LogDigest, zone: tzinfo | None) -> list[Cell]:
+    span = clock(episode.since, zone)
+    if episode.until - episode.since >= 1:
+        span += f"–{clock(episode.until, zone)}"
+    log = [] if len(digest.logs) == 1 else [_shortened(episode.log)]
+    says = sentence(episode.event, episode.count, digest.names)
+    return [span if episode.since else "", *log, _sign(episode.event), says]
 
 
 def _most_severe(rows: list[Episode]) -> list[Episode]:
@@ -291,7 +296,7 @@ def _unknown(digest: LogDigest) -> Iterator[WrappedLine]:
     if not unknown:
         return
     yield line("", (f"Messages that the timeline does not know ({count(unknown.total())})", "bold"))
-    for text, times in unknown.most_common(MOST_UNKNOWN):
-        yield line("  ", (f"{count(times):>6}  ", DIM), text)
+    rows = ([(count(times), DIM), (text, "")] for text, times in unknown.most_common(MOST_UNKNOWN))
+    yield from columns(rows, indent=2, right=[0], min_widths=[6], wrap_from=1)
     if len(unknown) > MOST_UNKNOWN:
         yield line("  ", (f"and {count(len(unknown) - MOST_UNKNOWN)} more", DIM))

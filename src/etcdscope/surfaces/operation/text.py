@@ -33,6 +33,7 @@ from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import without_fix
 from etcdscope.runbooks.history_copy import SECRETS
 from etcdscope.runbooks.space import DELETE_OR_RAISE
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.lines import WrappedLine, command_line, fold, line
 
 Lines = Iterable[Text]
@@ -160,13 +161,12 @@ def step_lines(steps: Iterable[Step], width: int | None) -> Lines:
 
 
 def _largest(keyspace: KeyspaceCount, command: str, width: int | None) -> Lines:
-    yield Text("Largest prefixes", "bold")
-    for cell in keyspace.by_resource()[:LARGEST]:
-        row = f"{cell.prefix} (keys: {count(cell.keys)})"
-        yield from paragraph(row, width, indent=f"{size(cell.bytes):>10}  ")
-    yield Text("Largest keys", "bold")
-    for key in keyspace.largest[:LARGEST]:
-        yield from paragraph(key.key, width, indent=f"{size(key.value_bytes):>10}  ")
+    cells = keyspace.by_resource()[:LARGEST]
+    prefixes = [(size(cell.bytes), f"{cell.prefix} (keys: {count(cell.keys)})") for cell in cells]
+    keys = [(size(key.value_bytes), key.key) for key in keyspace.largest[:LARGEST]]
+    for title, rows in (("Largest prefixes", prefixes), ("Largest keys", keys)):
+        yield Text(title, "bold")
+        yield from fold(columns(rows, right=[0], min_widths=[10], wrap_from=1), width)
     yield from paragraph(f"{DELETE_OR_RAISE} This command shows more:", width)
     yield from fold([command_line("  ", command)], width)
     yield Text()

@@ -15,8 +15,9 @@ from etcdscope.model.commands.change_wording import (
 )
 from etcdscope.model.commands.changes import ChangeSummary, ChangeTotal
 from etcdscope.model.text.formatting import clock, count, moment, share, size
+from etcdscope.surfaces.columns import shortened
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, command_line, fold, line
-from etcdscope.surfaces.registry.text import ROWS, shortened, table_lines
+from etcdscope.surfaces.registry.text import ROWS, table_lines
 from etcdscope.surfaces.symbols import DIM
 
 _WRITER_COLUMNS = 32

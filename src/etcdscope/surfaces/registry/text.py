@@ -3,20 +3,19 @@
 from collections.abc import Iterable, Sequence
 from datetime import tzinfo
 
-from rich.cells import cell_len
 from rich.text import Text
 
 from etcdscope.model.text.formatting import count, duration, moment, share, size
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount
 from etcdscope.model.values.keyspace_change import Difference, KeyspaceChange
+from etcdscope.surfaces.columns import columns, shortened
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line
 from etcdscope.surfaces.registry.sentences import growth, headline, remarks, signed
 from etcdscope.surfaces.symbols import DIM
 
 ROWS = 12
-# Longer names are cut in the middle: the end matters as much as the beginning.
-LONGEST, SHORTEST = 60, 20
+LONGEST, SHORTEST = 60, 20  # columns of a name
 BAR = 10
 WIDE = 110  # minimum width for bars beside the columns of a file
 _Column = tuple[str, bool]  # title, left-aligned
@@ -75,15 +74,15 @@ def _cells(
 ) -> list[WrappedLine]:
     history = total.revisions is not None
     bars = width is None or width >= (WIDE if history else 80)
-    columns: list[_Column] = [(what, True), ("keys", False)]
+    layout: list[_Column] = [(what, True), ("keys", False)]
     if keyspace.sized:
-        columns += [("bytes", False), ("share", False), *([("", True)] if bars else [])]
-        columns += [("largest", False), ("writes", False)] if keyspace.revision else []
+        layout += [("bytes", False), ("share", False), *([("", True)] if bars else [])]
+        layout += [("largest", False), ("writes", False)] if keyspace.revision else []
     if history:
-        columns += [("kept", False), ("history", False)]
+        layout += [("kept", False), ("history", False)]
     shown = cells[:rows] if keyspace.sized else sorted(cells, key=lambda c: -c.keys)[:rows]
     table = [_cell(cell, total, what, keyspace, bars=bars) for cell in shown]
-    lines = table_lines(columns, table, width)
+    lines = table_lines(layout, table, width)
     if rest := len(cells) - len(shown):
         lines.append(line("  ", (f"… and {count(rest)} more", DIM)))
     return [*lines, EMPTY]
@@ -107,46 +106,25 @@ def bar(part: float) -> str:
 
 
 def _keys(keys: Iterable[KeySize], what: str, width: int | None) -> list[WrappedLine]:
-    columns: list[_Column] = [
+    layout: list[_Column] = [
         (what, True), ("value", False), ("writes", False), ("mod revision", False)
     ]  # fmt: skip
     rows = [
         [key.key, size(key.value_bytes), count(key.version), count(key.mod_revision)]
         for key in keys
     ]
-    return [*table_lines(columns, rows, width), EMPTY]
+    return [*table_lines(layout, rows, width), EMPTY]
 
 
 def table_lines(
-    columns: Sequence[_Column], rows: Sequence[list[str]], width: int | None
+    layout: Sequence[_Column], rows: Sequence[list[str]], width: int | None
 ) -> list[WrappedLine]:
     """Return the lines of a table that fits ``width``; the first column is cut if necessary."""
-    heads = [head for head, _ in columns]
-    rows = [[*map(one_line, row)] for row in rows]  # before they are measured
-    widths = [max(map(cell_len, column)) for column in zip(heads, *rows, strict=True)]
-    others = sum(widths[1:]) + 2 * len(widths)
-    room = LONGEST if width is None else max(width - others, SHORTEST)
-    widths[0] = min(widths[0], room)
-    lines = [WrappedLine(body=Text(_row(heads, columns, widths), style=DIM), whole=True)]
-    lines += [WrappedLine(body=Text(_row(row, columns, widths)), whole=True) for row in rows]
-    return indented(lines, 2)
-
-
-def _row(cells: Sequence[str], columns: Sequence[_Column], widths: Sequence[int]) -> str:
-    parts = []
-    for cell, (_, name), wide in zip(cells, columns, widths, strict=True):
-        text = shortened(cell, wide)
-        gap = " " * (wide - cell_len(text))
-        parts.append(text + gap if name else gap + text)
-    return "  ".join(parts).rstrip()
-
-
-def shortened(text: str, wide: int) -> str:
-    """Return a name that is cut in its middle where it is too long."""
-    if cell_len(text) <= wide:
-        return text
-    end = (wide - 1) // 2
-    return f"{text[: wide - 1 - end]}…{text[len(text) - end :]}"
+    heads = [(head, DIM) for head, _ in layout]
+    right = {index for index, (_, is_left) in enumerate(layout) if not is_left}
+    if width is None:
+        rows = [[shortened(one_line(name), LONGEST), *others] for name, *others in rows]
+    return columns([heads, *rows], indent=2, right=right, fit=width, shortest=SHORTEST)
 
 
 # --- comparison ----------------------------------------------------------------------------------
@@ -180,7 +158,7 @@ def diff(
 def _changes(
     changes: Sequence[KeyspaceChange], what: str, rows: int, width: int | None
 ) -> list[WrappedLine]:
-    columns: list[_Column] = [
+    layout: list[_Column] = [
         (what, True), ("keys", False), ("", False), ("bytes", False), ("", False),
         ("written", False),
     ]  # fmt: skip
@@ -195,7 +173,7 @@ def _changes(
         ]
         for c in changes[:rows]
     ]
-    lines = table_lines(columns, table, width)
+    lines = table_lines(layout, table, width)
     if len(changes) > rows:
         lines.append(line("  ", (f"… and {count(len(changes) - rows)} more", DIM)))
     return [*lines, EMPTY]

@@ -6,8 +6,9 @@ from typing import NamedTuple
 from rich.style import Style
 from rich.text import Text
 
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.headline import cut
-from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
+from etcdscope.surfaces.lines import EMPTY, fold, line
 from etcdscope.surfaces.symbols import BLIND, CROWN, DIM, LEVELS, ROLES, SEVERITIES
 from etcdscope.surfaces.tui.row import Row, plain
 
@@ -55,19 +56,22 @@ _KEYS = (
 
 
 def help_page(width: int) -> list[Row]:
-    lines: list[WrappedLine] = [line(" ", ("keys", "bold"))]
-    lines += [WrappedLine(Text(f"   {key:10}", "bold"), Text(says)) for key, says in _KEYS]
-    lines += [EMPTY, line(" ", ("symbols", "bold"))]
     states = [
         (LEVELS["ok"], "healthy, or resolved"),  # type: ignore[index]  # a StrEnum is its word
         *((sign, str(severity)) for severity, sign in SEVERITIES.items()),
         (BLIND, "blind spot"),
     ]
-    lines += [
-        WrappedLine(Text(f"   {sign.shape:10}", sign.style), Text(say)) for sign, say in states
-    ]
     roles = [f"{sign} {role}" for role, sign in ROLES.items()]
-    lines.append(WrappedLine(Text(f"   {'roles':10}", DIM), Text(", ".join(roles))))
+    keys: list[list[Cell]] = [[(key, "bold"), says] for key, says in _KEYS]
+    symbols: list[list[Cell]] = [[(sign.shape, sign.style), say] for sign, say in states]
+    symbols.append([("roles", DIM), ", ".join(roles)])
+    lines = [
+        line(" ", ("keys", "bold")),
+        *columns(keys, indent=3, min_widths=[8], wrap_from=1),
+        EMPTY,
+        line(" ", ("symbols", "bold")),
+        *columns(symbols, indent=3, min_widths=[8], wrap_from=1),
+    ]
     lines += [
         EMPTY,
         line(" ", ("columns", "bold")),

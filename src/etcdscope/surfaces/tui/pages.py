@@ -8,6 +8,7 @@ from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.model.incident import EventKind, Incident, MemberState
 from etcdscope.model.text.formatting import clock, count, duration, host, share, size
 from etcdscope.surfaces import table
+from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.headline import cut, incident_row
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line
 from etcdscope.surfaces.members import role
@@ -165,9 +166,8 @@ def _facts(shown: MemberState) -> list[WrappedLine]:
         "index": _index(shown),
         "database": _database(shown),
     }
-    return [
-        WrappedLine(Text(f"   {name:10}", DIM), Text(text)) for name, text in facts.items() if text
-    ]
+    known = ([(name, DIM), (text, "")] for name, text in facts.items() if text)
+    return columns(known, indent=3, min_widths=[8], wrap_from=1)
 
 
 def _index(shown: MemberState) -> str:

@@ -5,17 +5,17 @@ from datetime import tzinfo
 from itertools import zip_longest
 from typing import TypeVar
 
-from rich.cells import cell_len
 from rich.text import Text
 
 from etcdscope.model.public.reshaping import parse_iso_time
 from etcdscope.model.text.formatting import ago, count, moment, share, size
 from etcdscope.model.values.keyspace import KeySize
+from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, command_line, fold, indented, line
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject, RowObject
 from etcdscope.surfaces.registry.sentences import signed
-from etcdscope.surfaces.registry.text import BAR, bar, shortened
+from etcdscope.surfaces.registry.text import BAR, bar
 from etcdscope.surfaces.symbols import DIM
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus
 from etcdscope.surfaces.tui.pages import READABLE, with_commands
@@ -130,13 +130,6 @@ def _named(keys: Sequence[KeySize], what: str, width: int) -> list[Text]:
 
 def _columns(heads: Sequence[str], rows: Iterable[Sequence[str]], width: int) -> list[Text]:
     """Return a heading and rows: a name, shortened in the middle, then right-aligned numbers."""
-    table = [heads, *rows]
-    widths = [max(map(cell_len, column)) for column in zip(*table, strict=True)]
-    widths[0] = max(min(widths[0], width - 4 - sum(w + 2 for w in widths[1:])), 8)
-    lines = []
-    for number, cells in enumerate(table):
-        name = shortened(cells[0], widths[0])
-        parts = [name + " " * (widths[0] - cell_len(name))]
-        parts += [cell.rjust(wide) for cell, wide in zip(cells[1:], widths[1:], strict=True)]
-        lines.append(cut(Text("   " + "  ".join(parts), "" if number else DIM), width))
-    return lines
+    table: list[Sequence[Cell]] = [[(head, DIM) for head in heads], *rows]
+    lines = columns(table, indent=3, right=range(1, len(heads)), fit=width - 1)
+    return [cut(text, width) for text in fold(lines, None)]
