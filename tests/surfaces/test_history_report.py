@@ -174,7 +174,7 @@ def test_names_with_markup_stay_text(report, words):
 def test_a_chart_breaks_where_nothing_was_observed(report, tmp_path):
     report(*PERIOD, f"--output={tmp_path / 'week.html'}")
 
-    (line,) = re.findall(r'<path d="([^"]+)"', (tmp_path / "week.html").read_text())
+    (line,) = re.findall(r'<g [^>]*><path d="([^"]+)"', (tmp_path / "week.html").read_text())
     assert line.count("M") == 2
 
 

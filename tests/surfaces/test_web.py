@@ -567,7 +567,7 @@ def test_only_files_of_the_page_are_served(tmp_path: Path) -> None:
     (tmp_path / "vendor" / "lib.mjs").write_text("export const a = 1;")
     (tmp_path / ".hidden").write_text("no")
 
-    found = assets.read(tmp_path)
+    found = assets.files_below(tmp_path)
 
     assert sorted(found) == ["index.html", "vendor/lib.mjs"]
     assert found["vendor/lib.mjs"].type == "text/javascript"

@@ -8,9 +8,9 @@ from etcdscope.app.reporting import read_report
 from etcdscope.inputs.zones import parse_zone
 from etcdscope.model.commands.report import ReportRequest
 from etcdscope.model.text.printable import json_text
-from etcdscope.surfaces.report.markdown import markdown
+from etcdscope.surfaces.document.markdown import markdown
+from etcdscope.surfaces.document.page import page
 from etcdscope.surfaces.report.objects import report_object
-from etcdscope.surfaces.report.page import page
 from etcdscope.surfaces.report.period import period_report
 from etcdscope.surfaces.report.postmortem import postmortem_report
 
@@ -27,4 +27,4 @@ async def report_text(data_dir: Path, cluster: str | None, request: ReportReques
         blocks = period_report(found, zone)
     else:
         blocks = postmortem_report(found, zone)
-    return page(blocks, zone) if is_html else markdown(blocks)
+    return page(blocks) if is_html else markdown(blocks)

@@ -192,6 +192,10 @@ def clock(at: float, zone: tzinfo | None = None) -> str:
     return f"{moment(at, zone):%H:%M:%S}"
 
 
+def timestamp(at: float, zone: tzinfo) -> str:
+    return f"{moment(at, zone):%Y-%m-%d %H:%M:%S}"
+
+
 def zone_name(at: float, zone: tzinfo | None = None) -> str:
     """Return the name of the zone at that time, such as UTC or CEST."""
     return f"{moment(at, zone):%Z}"

@@ -5,7 +5,7 @@ from datetime import tzinfo
 
 from etcdscope.model.text.formatting import moment
 from etcdscope.surfaces.cluster_facts import version_and_backup, versions_of
-from etcdscope.surfaces.report.blocks import Block
+from etcdscope.surfaces.document.blocks import Block
 from etcdscope.surfaces.report.history import ClusterHistory
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import tzinfo
 
 from etcdscope.model.text.formatting import length, moment
-from etcdscope.surfaces.report.blocks import Block, HeadingBlock, TableBlock
+from etcdscope.surfaces.document.blocks import Block, HeadingBlock, TableBlock
 from etcdscope.surfaces.report.costs import greatest_costs
 from etcdscope.surfaces.report.history import ClusterHistory
 

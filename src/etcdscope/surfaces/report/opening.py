@@ -10,7 +10,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.records import replace
 from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.blocks import Block, HeadingBlock, ListBlock
+from etcdscope.surfaces.document.blocks import Block, HeadingBlock, ListBlock
 from etcdscope.surfaces.report.history import ClusterHistory, StoredCluster, record_of
 from etcdscope.surfaces.view.period_lines import MAX_SAMPLED_SECONDS, read_lines
 

@@ -11,11 +11,21 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.impact import outages, within
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
 from etcdscope.model.public.retrospect import lasted
-from etcdscope.model.text.formatting import count, duration, elapsed, length, moment, share, size
+from etcdscope.model.text.formatting import (
+    count,
+    duration,
+    elapsed,
+    length,
+    moment,
+    share,
+    size,
+    timestamp,
+)
 from etcdscope.model.text.impact import impact_sentences, impact_text
+from etcdscope.surfaces.document.blocks import Block, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.availability import Availability, ServiceState, percent
-from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
+from etcdscope.surfaces.report.figures import availability_bar, line_chart
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
 from etcdscope.surfaces.report.last_state import last_state_blocks
 from etcdscope.surfaces.report.month_blocks import month_blocks
@@ -25,10 +35,6 @@ from etcdscope.surfaces.report.short_episodes import short_faults
 CHARTS: Final = ("db-size", "db-in-use", "wal-fsync-p99", "linearizable-read")
 MOST_ROWS: Final = 20
 DAY: Final = 86_400.0
-
-
-def timestamp(at: float, zone: tzinfo) -> str:
-    return f"{moment(at, zone):%Y-%m-%d %H:%M:%S}"
 
 
 def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[Block]:
@@ -60,7 +66,7 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         if cluster.quota_date:
             yield _forecast(cluster.quota_date, zone)
         yield from _comparison(cluster)
-        yield from (ChartBlock(chart, cluster.span) for chart in cluster.charts)
+        yield from (line_chart(chart, cluster.span, zone) for chart in cluster.charts)
 
 
 def _overview(cluster: ClusterHistory, zone: tzinfo) -> tuple[str, ...]:
@@ -94,7 +100,7 @@ def _availability(availability: Availability, subject: str, zone: tzinfo) -> Ite
         f" Not observed: {_exactly(availability.seconds(ServiceState.NOT_OBSERVED))}."
         + (f" Slow: {length(slow)}." if slow else "")
     )
-    yield availability
+    yield availability_bar(availability, zone)
     periods = [one for one in availability.periods if one.state is not ServiceState.AVAILABLE]
     longest = sorted(periods, key=lambda one: (-one.state, one.begin - one.end))[:MOST_ROWS]
     rows = [

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
+from functools import partial
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
@@ -16,20 +17,16 @@ from etcdscope.model.text.formatting import (
     certainty,
     duration,
     elapsed,
-    format_evidence,
     length,
     subject_label,
+    timestamp,
 )
+from etcdscope.model.text.incident_body import RUNBOOK, Topic, incident_body
 from etcdscope.store.archive import Archive
+from etcdscope.surfaces.document.blocks import Block, HeadingBlock, ListBlock, TableBlock
+from etcdscope.surfaces.document.incident import evidence_list, step_lists
 from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.blocks import (
-    Block,
-    ChartBlock,
-    HeadingBlock,
-    ListBlock,
-    ServiceBlock,
-    TableBlock,
-)
+from etcdscope.surfaces.report.figures import line_chart, service_bars
 from etcdscope.surfaces.report.history import (
     ClusterHistory,
     StoredCluster,
@@ -38,7 +35,7 @@ from etcdscope.surfaces.report.history import (
     read_history,
     record_of,
 )
-from etcdscope.surfaces.report.period import availability_of, incident_table, timestamp
+from etcdscope.surfaces.report.period import availability_of, incident_table
 from etcdscope.surfaces.view.cause_chart import listed_charts
 from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
 from etcdscope.surfaces.view.charts import Chart
@@ -124,13 +121,14 @@ def _with_end_of_outage(incident: Incident, record: ServiceRecord) -> Incident:
 
 def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     incident, cluster, picture = postmortem.incident, postmortem.cluster, postmortem.picture
+    body = incident_body(replace(incident, runbook=_quoted_steps(incident)))
     marked = (incident.since, incident.closed_at or cluster.span[1])
     where = cluster.title if cluster.alias else f"cluster {cluster.name}"
     yield HeadingBlock(1, f"Incident report: {incident.cause} in {where}")
     yield f"{incident.worded.past if incident.outage_ended_at else incident.title}."
     yield ListBlock([Step(fact) for fact in _facts(incident, zone)])
-    yield from _picture(picture, marked)
-    yield HeadingBlock(2, "Impact")
+    yield from _picture(picture, marked, zone)
+    yield HeadingBlock(2, Topic.IMPACT)
     if picture.service_text:
         yield picture.service_text
     if incident.risk:
@@ -145,25 +143,26 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     if postmortem.ended_by:
         yield HeadingBlock(2, "What ended it")
         yield ListBlock([Step(text) for text in postmortem.ended_by])
-    yield HeadingBlock(2, "Evidence")
+    yield HeadingBlock(2, Topic.EVIDENCE)
     yield f"As reported at that time: {incident.summary}."
-    yield ListBlock([Step(text) for text in _evidence(incident)])
+    yield evidence_list(body, Topic.OTHER_CAUSES)
     first = picture.chart.drawn.chart.id if picture.chart else ""
-    yield from (ChartBlock(c, cluster.span, marked) for c in cluster.charts if c.chart.id != first)
+    charts = (drawn for drawn in cluster.charts if drawn.chart.id != first)
+    yield from (line_chart(drawn, cluster.span, zone, marked) for drawn in charts)
     if others := [one for one in cluster.incidents if one.id != incident.id]:
         yield HeadingBlock(2, "Other incidents and planned work at that time")
         yield from incident_table(cluster, others, zone)
-    if incident.runbook:
-        yield HeadingBlock(2, "Steps recommended at that time")
-        yield ListBlock(_steps(incident), numbered=True)
+    for section in body.select(*RUNBOOK):
+        yield HeadingBlock(2, section.heading.capitalize())
+        yield from step_lists(section)
 
 
-def _picture(picture: Picture, marked: Interval) -> Iterator[Block]:
+def _picture(picture: Picture, marked: Interval, zone: tzinfo) -> Iterator[Block]:
     span = picture.span.begin, picture.span.end
     if picture.chart:
-        yield ChartBlock(picture.chart.drawn, span, marked, picture.chart.limit)
+        yield line_chart(picture.chart.drawn, span, zone, marked, picture.chart.limit)
     if picture.service:
-        yield ServiceBlock(picture.service, span)
+        yield service_bars(picture.service, span, zone)
 
 
 def _after(seconds: float) -> str:
@@ -171,11 +170,15 @@ def _after(seconds: float) -> str:
     return f"{elapsed(-seconds)} before" if seconds <= -1 else elapsed(max(seconds, 0.0))
 
 
-def _steps(incident: Incident) -> Sequence[Step]:
+def _quoted_steps(incident: Incident) -> tuple[Step, ...]:
     """Put quotes around a command's name, since a report has no markup within a text."""
     if any("`" in name for name in incident.names.values()):  # names stay as they are
         return incident.runbook
-    return [s.reworded(re.sub(r"`([^`]+)`", r"“\1”", s.say), s.run) for s in incident.runbook]
+    quoted = partial(re.sub, r"`([^`]+)`", r"“\1”")
+    return tuple(
+        replace(step, say=quoted(step.say), alternative=quoted(step.alternative))
+        for step in incident.runbook
+    )
 
 
 def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
@@ -193,10 +196,3 @@ def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
         yield f"Over after: {over_after(incident, incident.closed_at)}"
         yield f"Closed: {timestamp(incident.closed_at, zone)}"
     yield f"Id: {incident.id}"
-
-
-def _evidence(incident: Incident) -> Iterator[str]:
-    for one in incident.evidence:
-        yield f"{'' if one.for_ else 'Against: '}{format_evidence(one, incident.names)}"
-    yield from (f"Ruled out {one.cause}: {one.by}" for one in incident.ruled_out)
-    yield from (f"Not ruled out: {one.cause}, {one.why}" for one in incident.alternatives)

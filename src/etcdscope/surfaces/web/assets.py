@@ -10,6 +10,7 @@ from typing import Final
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
+from etcdscope.surfaces.document.html_file import TOKENS
 from etcdscope.surfaces.web.answers import REVALIDATE, accepts_gzip, etag_of, gzipped, matches_etag
 
 PAGE: Final = Path(__file__).parent / "page"
@@ -47,8 +48,12 @@ class Asset:
 
 
 @cache
-def read(directory: Path = PAGE) -> Mapping[str, Asset]:
-    """Return all files below a directory by relative path. Nothing else is served."""
+def read() -> Mapping[str, Asset]:
+    """Return the files by relative path. Nothing else is served."""
+    return {**files_below(PAGE), "styles/tokens.css": _asset(TOKENS)}
+
+
+def files_below(directory: Path) -> dict[str, Asset]:
     return {
         str(path.relative_to(directory)): _asset(path)
         for path in sorted(directory.rglob("*"))

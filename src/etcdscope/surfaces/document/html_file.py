@@ -1,10 +1,14 @@
-"""Builds HTML files that stand alone, in the colours of the agent's page."""
+"""Builds HTML files that stand alone, in the colours of the web UI."""
 
 import html
 import re
-from importlib.resources import files
+from pathlib import Path
+from typing import Final
 
 from etcdscope.model.text.printable import replace_unprintable
+
+# The colours and sizes, which the web UI serves too.
+TOKENS: Final = Path(__file__).with_name("tokens.css")
 
 
 class Html(str):
@@ -22,20 +26,19 @@ def tag(name: str, *parts: str, **attributes: str) -> Html:
     return Html(f"<{name}{given}>{inside}</{name}>")
 
 
-def html_file(title: str, stylesheet: str, body: Html) -> str:
-    """``stylesheet``: its path in this package."""
+def html_file(title: str, body: Html) -> str:
     head = tag(
         "head",
         Html('<meta charset="utf-8"><meta name="viewport" content="width=device-width">'),
         tag("title", title),
-        Html(f"<style>{_styles(stylesheet)}</style>"),
+        Html(f"<style>{_styles()}</style>"),
     )
     return f"<!doctype html>\n{tag('html', head, body, lang='en')}\n"
 
 
-def _styles(stylesheet: str) -> str:
-    surfaces = files("etcdscope.surfaces")
-    tokens = surfaces.joinpath("web/page/styles/tokens.css").read_text("utf-8")
+def _styles() -> str:
     dark = re.compile(r':root\[data-theme="dark"\] (\{[^}]*\})')
-    tokens = dark.sub(r"@media (prefers-color-scheme: dark) { :root \1 }", tokens)
-    return tokens + surfaces.joinpath(stylesheet).read_text("utf-8")
+    tokens = dark.sub(
+        r"@media (prefers-color-scheme: dark) { :root \1 }", TOKENS.read_text("utf-8")
+    )
+    return tokens + TOKENS.with_name("page.css").read_text("utf-8")

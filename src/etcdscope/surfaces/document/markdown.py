@@ -1,11 +1,18 @@
-"""Writes a report as GitHub Flavored Markdown."""
+"""Writes a document as GitHub Flavored Markdown."""
 
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
 from etcdscope.model.text.printable import replace_unprintable
-from etcdscope.surfaces.report.blocks import Block, HeadingBlock, ListBlock, TableBlock
+from etcdscope.surfaces.document.blocks import (
+    Block,
+    FoldedBlock,
+    HeadingBlock,
+    ListBlock,
+    ParagraphBlock,
+    TableBlock,
+)
 
 # Inline markup, automatic links, and what starts a list or a heading.
 _MARKUP: Final = re.compile(r"[\\`*_\[\]<>|~&#$]|:(?=//)|(?<=www)\.|^[-+=]", re.IGNORECASE)
@@ -26,6 +33,10 @@ def _lines(block: Block) -> Iterator[str]:
     match block:
         case str():
             yield _text(block)
+        case ParagraphBlock():
+            yield _text(block.text)
+        case FoldedBlock():
+            yield markdown([block.title, *block.blocks]).rstrip("\n")
         case HeadingBlock():
             yield f"{'#' * block.level} {_text(block.text)}"
         case TableBlock():
