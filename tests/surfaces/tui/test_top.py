@@ -45,12 +45,27 @@ def text(app: Top) -> str:
     return "\n".join(line.plain.rstrip() for line in lines(app))
 
 
+class FramePilot(Pilot[None]):
+    """Waits until the screen is drawn. Textual's pilot takes a process without CPU for idle."""
+
+    async def pause(self, delay: float | None = None) -> None:
+        await super().pause(delay)
+        await self.app.screen.wait_for_refresh()
+
+    async def press(self, *keys: str) -> None:
+        for key in keys:
+            await super().press(key)
+            if self.app.is_running:
+                await self.pause()
+
+
 @asynccontextmanager
 async def opened(
     *timelines: Timeline, size: tuple[int, int] = SMALL, ascii_only: bool = False
 ) -> AsyncIterator[tuple[Top, Pilot[None]]]:
     app = Top(timelines, zone=UTC, clock=lambda: AT, ascii_only=ascii_only)
-    async with app.run_test(size=size) as pilot:
+    async with app.run_test(size=size):
+        pilot = FramePilot(app)
         await pilot.pause()
         yield app, pilot
 
