@@ -14,7 +14,8 @@ from aiohttp import web
 from etcdscope.model.finding import Evidence, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Step
 from etcdscope.model.records import replace
-from etcdscope.sinks.notification import Notification
+from etcdscope.sinks.alert_identity import AlertIdentity
+from etcdscope.sinks.notification import Notification, NotificationThread
 
 AT = 1_795_330_152.25
 M1 = "8e9e05c52164694d"
@@ -170,14 +171,20 @@ def incident(number: int = 0, **changes: Any) -> Incident:
     return replace(INCIDENT, **other, **changes)
 
 
+def notification(kind: EventKind, incident: Incident, at: float) -> Notification:
+    """Return an event for the outbox, with all that a receiver needs to take it directly."""
+    thread = NotificationThread(cluster=incident.cluster_name or incident.cluster)
+    alert = AlertIdentity.of(incident)
+    return Notification(kind, at, incident.cluster, incident, thread=thread, alert=alert)
+
+
 def opened(incident: Incident, at: float = AT) -> Notification:
-    return Notification(EventKind.OPENED, at, incident.cluster, incident)
+    return notification(EventKind.OPENED, incident, at)
 
 
 def changed(incident: Incident, at: float = AT) -> Notification:
-    return Notification(EventKind.CHANGED, at, incident.cluster, incident)
+    return notification(EventKind.CHANGED, incident, at)
 
 
 def closed(incident: Incident, at: float = AT) -> Notification:
-    ended = replace(incident, closed_at=at)
-    return Notification(EventKind.CLOSED, at, incident.cluster, ended)
+    return notification(EventKind.CLOSED, replace(incident, closed_at=at), at)

@@ -129,4 +129,4 @@ def test_a_title_begins_with_the_name_or_the_context_or_a_host(cluster, shown):
     (message,) = chat.sees(1, NOSPACE).messages
 
     assert wording.title(message).startswith(f"[{shown}] critical: ")
-    assert message.cluster_key == (cluster.name or "c1")
+    assert message.thread.cluster == (cluster.name or "c1")

@@ -68,8 +68,6 @@ async def test_it_survives_a_restart_and_so_does_its_end(tmp_path):
         silence(outbox, **SUNDAY_NIGHT)  # replaces the first one
     async with agent(tmp_path) as outbox:
         (saved,) = outbox.router.silences.all()
-        # An earlier release reads this kind, and knows no windows.
-        assert ("silence", "s") not in outbox.queue.file.records()
         outbox.router.silences.expire("s")
     async with agent(tmp_path) as outbox:
         outbox.queue.clock.advance(OPENS - AT)
@@ -82,7 +80,7 @@ async def test_it_survives_a_restart_and_so_does_its_end(tmp_path):
 async def test_a_saved_silence_in_an_unknown_zone_does_not_stop_the_agent(tmp_path, caplog):
     async with agent(tmp_path) as outbox:
         lost = replace(ALWAYS, recurrence=SilenceWindows("day", "Mars/Olympus"))
-        outbox.queue.save_record("recurring silence", "s", lost)
+        outbox.queue.save_record("silence", "s", lost)
     async with agent(tmp_path) as outbox:
         assert outbox.router.silences.all() == []
 

@@ -20,8 +20,6 @@ from etcdscope.model.incident import Incident
 
 # Each message names so many replaced keys, in case the one that replaced a key was dropped.
 MAX_REPLACED: Final = 5
-# The key of the alert that version 0.6 or an earlier one has opened. It depends on the receiver.
-LEGACY: Final = ""
 _OUTAGE: Final = "quorum-lost"
 # Only one agent of a pair may have this fault, so it must not hide an outage that the other sees.
 _UNREACHABLE: Final = "cluster-unreachable"
@@ -30,7 +28,7 @@ _UNREACHABLE: Final = "cluster-unreachable"
 class AlertKeys(Struct, frozen=True, omit_defaults=True):
     """``replaced``: the earlier keys of the thread, oldest first. Their alerts must be resolved."""
 
-    current: str = LEGACY
+    current: str = ""
     replaced: tuple[str, ...] = ()
 
     def followed_by(self, key: str) -> "AlertKeys":
@@ -52,7 +50,7 @@ def keyed_fault(incident: Incident, *, joins_outages: bool) -> tuple[str, Subjec
 
 
 def key_suffix(incident: Incident, cause: str) -> str:
-    """Return how bad the fault is. A warning and an outage have none, as in earlier versions."""
+    """Return how bad the fault is. A warning and an outage have no suffix."""
     usual = Severity.CRITICAL if cause in (_OUTAGE, _UNREACHABLE) else Severity.WARNING
     severity = [] if incident.severity is usual else [str(incident.severity)]
     # The limit keeps a key within PagerDuty's 255 characters.

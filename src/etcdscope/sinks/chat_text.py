@@ -31,13 +31,6 @@ def heading_of(message: Message) -> Heading:
     )
 
 
-def is_note(message: Message) -> bool:
-    """Return whether it is below a warning. Version 0.1 queued such events for chats too."""
-    if isinstance(message, Summary):
-        return False
-    return message.incident is None or message.incident.severity < Severity.WARNING
-
-
 def fitting_lines(
     message: Message, fits: Callable[[list[str]], bool], command: str = "{}"
 ) -> list[str]:

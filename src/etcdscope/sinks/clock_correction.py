@@ -6,7 +6,7 @@ from pathlib import Path
 from etcdscope.model.clock_correction import ClockCorrection
 from etcdscope.model.records import replace
 from etcdscope.sinks.queue_file import QueueFile
-from etcdscope.sinks.silences import RECORD_KINDS
+from etcdscope.sinks.silences import SILENCE_RECORD
 
 
 def correct_queue(path: Path, correction: ClockCorrection) -> None:
@@ -21,6 +21,6 @@ def correct_queue(path: Path, correction: ClockCorrection) -> None:
             records=[
                 ((kind, key), correction.packed(body))
                 for (kind, key), body in file.records().items()
-                if kind not in RECORD_KINDS
+                if kind != SILENCE_RECORD
             ],
         )

@@ -13,9 +13,7 @@ def compress(request: bytes) -> bytes:
 
 
 def decompress(body: bytes) -> bytes:
-    """Return the request; version 0.1 queued it uncompressed. Errors: ``ValueError``."""
-    if not body.startswith(zstandard.FRAME_HEADER):
-        return body
+    """Errors: ``ValueError``."""
     try:
         return _decompressor.decompress(body)
     except zstandard.ZstdError as error:

@@ -60,7 +60,6 @@ class ReceiverQueue:
     - ``summarizes``: it gets a burst of incidents as a ``Summary``, and an outage as one thread.
     - ``repeat_seconds``: after this time, it is reminded of an open incident; 0: never.
     - ``repeat_spacing_seconds``: the shortest time between two reminders, for its rate limit.
-    - ``split_from``: the name of a sink whose queue it shared with others in version 0.2.
     - ``history``: it gets the sampled history. ``max_bytes``: the size of its queue.
     - ``decode``: reads a queued message, or raises ``ValueError``.
     - ``resume``: takes the incidents that the receiver knows from before a restart or reload.
@@ -94,7 +93,6 @@ class ReceiverQueue:
     summarizes: bool = False
     repeat_seconds: float = 0.0
     repeat_spacing_seconds: float = 0.0
-    split_from: str = ""
     alerts: bool = False
     notify_after: Waits | None = None
     in_use: asyncio.Lock = field(default_factory=asyncio.Lock, compare=False, repr=False)

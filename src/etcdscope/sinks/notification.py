@@ -44,7 +44,7 @@ class Delay(Struct, frozen=True):
 
 
 class Notification(Event, frozen=True):
-    """A queued event. Those that version 0.1 queued have an empty ``thread``.
+    """A queued event. Only one about an incident has a ``thread``, an ``alert`` and ``keys``.
 
     ``reminder``: nothing has changed, but the incident is still open. ``state``: what the
     notification policy remembers after this message. ``present``: of the cluster. ``alert``: the
@@ -75,27 +75,13 @@ class Notification(Event, frozen=True):
         return self.kind is EventKind.CLOSED and not self.about.merged_into
 
     @property
-    def alert_key(self) -> str:
-        """Return the key of the present alert. Up to version 0.6, that was the thread's key."""
-        return self.keys.current or self.thread.key
-
-    @property
-    def replaced_alert_keys(self) -> tuple[str, ...]:
-        return tuple(key or self.thread.key for key in self.keys.replaced)
-
-    @property
     def all_alert_keys(self) -> frozenset[str]:
-        return frozenset({self.alert_key, *self.replaced_alert_keys})
+        return frozenset({self.keys.current, *self.keys.replaced})
 
     @property
     def cluster_title(self) -> str:
         """Return what people call the cluster."""
-        return self.thread.alias or self.cluster_key
-
-    @property
-    def cluster_key(self) -> str:
-        """Return the configured name or the id, which is the same for every agent."""
-        return self.thread.cluster or self.about.cluster_name or self.about.cluster
+        return self.thread.alias or self.thread.cluster
 
 
 class Summary(Struct, frozen=True):

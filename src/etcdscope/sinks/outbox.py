@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import count
 from pathlib import Path
 from typing import Final
@@ -16,7 +16,7 @@ from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth
 from etcdscope.sinks.pair.pairing import Pairing
 from etcdscope.sinks.pair.partner import PartnerClient
 from etcdscope.sinks.queue import Bounds, Queue
-from etcdscope.sinks.queue_file import QueueFile
+from etcdscope.sinks.queue_upgrade import open_upgraded
 from etcdscope.sinks.receipts import ReceiptStore
 from etcdscope.sinks.routing import Router
 from etcdscope.sinks.succession import fingerprint, successors
@@ -51,7 +51,8 @@ class Outbox:
         bounds: Bounds | None = None,
     ) -> None:
         by_name = _by_name(receivers)
-        self.queue = Queue(clock, bounds, QueueFile(path) if path else None, _size_limits(by_name))
+        file = open_upgraded(path, by_name) if path else None
+        self.queue = Queue(clock, bounds, file, _size_limits(by_name))
         self.durable = path is not None
         self.receipts = ReceiptStore(self.queue)
         self.router = Router(self.queue, self.receipts)
@@ -63,8 +64,6 @@ class Outbox:
         saved_fingerprints = self.queue.load_records(_RECORD, dict[str, str]).get("", {})
         fingerprints = {name: fingerprint(receiver) for name, receiver in by_name.items()}
         renamed = successors(saved_fingerprints, fingerprints, saved_fingerprints)
-        for shared in saved_fingerprints.keys() - renamed.keys():
-            self._split(shared, used_names={*renamed.values()})
         self._route(renamed, previous_names=saved_fingerprints)
 
     def serve(self, partner: PartnerClient | None) -> None:
@@ -83,19 +82,6 @@ class Outbox:
 
     def _delivery(self, receiver: ReceiverQueue) -> Delivery:
         return Delivery(receiver, self.queue, self.queue.clock, receipts=self.receipts)
-
-    def _split(self, shared: str, used_names: Collection[str]) -> None:
-        """Copy a queue and its open incidents to the receivers that have shared it."""
-        entries = [*self.queue[shared].entries]
-        for receiver in (delivery.receiver for delivery in self.deliveries):
-            if (
-                receiver.qualified(receiver.split_from) == shared
-                and receiver.name not in used_names
-            ):
-                for entry in entries:
-                    self.queue.put(receiver.name, entry.body)
-                self.queue.remove(shared, entries)
-                self.router.copy_receiver(shared, receiver.name)
 
     def reconfigure(self, receivers: Iterable[ReceiverQueue]) -> None:
         """Change the receivers while ``run`` runs. Queues and open incidents are kept."""

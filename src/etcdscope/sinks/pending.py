@@ -44,8 +44,7 @@ class Pending:
             priority = Priority.REMINDER
         elif incident.severity is Severity.CRITICAL and message.kind is not EventKind.CLOSED:
             priority = Priority.CRITICAL
-        thread = message.thread.key or incident.id
-        return cls(entry, thread, incident.cause, priority, message.all_alert_keys - {""})
+        return cls(entry, message.thread.key, incident.cause, priority, message.all_alert_keys)
 
 
 @dataclass(frozen=True, slots=True)

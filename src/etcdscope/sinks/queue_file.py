@@ -22,7 +22,8 @@ CREATE TABLE IF NOT EXISTS record (
 ) WITHOUT ROWID;
 """
 # Format 1 has no number. Format 2 adds the records, and compresses remote write requests.
-FORMAT: Final = 2
+# Format 3 has one kind of silence, and the keys of its alerts in each message.
+FORMAT: Final = 3
 # Another process that reads the file may lock it for this long.
 _BUSY_MS: Final = 2_000
 
@@ -52,6 +53,11 @@ class QueueFile:
             self._connection = self._open_or_replace()
         except (apsw.Error, OSError) as error:
             raise QueueFileError(f"cannot open {path}: {error}") from error
+
+    @property
+    def format(self) -> int:
+        """Return its number, which ``queue_upgrade.py`` raises to ``FORMAT``."""
+        return int(self._connection.pragma("user_version"))
 
     def entries(self) -> list[QueueEntry]:
         """Return all entries by receiver, oldest first."""
@@ -97,6 +103,20 @@ class QueueFile:
         except apsw.Error as error:
             raise QueueFileError(f"cannot write {self.path}: {error}") from error
 
+    def upgrade(
+        self,
+        added: Iterable[QueueEntry],
+        removed: Iterable[tuple[str, int]],
+        records: Iterable[tuple[tuple[str, str], bytes | None]],
+    ) -> None:
+        """Apply the changes and raise the format, in one transaction."""
+        try:
+            with self._connection:
+                self.write(added, removed, (), records)
+                self._connection.pragma("user_version", FORMAT)
+        except apsw.Error as error:
+            raise QueueFileError(f"cannot write {self.path}: {error}") from error
+
     def close(self) -> None:
         self._connection.close()
 
@@ -124,8 +144,9 @@ def _connect(path: Path) -> apsw.Connection:
         version = connection.pragma("user_version")
         if version > FORMAT:
             raise apsw.CantOpenError(f"a newer etcdscope wrote it in format {version}")
-        if version < FORMAT:
-            connection.execute(f"{_SCHEMA} PRAGMA user_version = {FORMAT}")
+        if not connection.table_exists(None, "queue"):
+            connection.pragma("user_version", FORMAT)
+        connection.execute(_SCHEMA)
         integrity = connection.execute("PRAGMA quick_check(1)").fetchall()
         if integrity != [("ok",)]:
             raise apsw.CorruptError(str(integrity))

@@ -78,14 +78,6 @@ class Router:
             tracked.behind = {renamed.get(name, name) for name in tracked.behind}
             self.save(tracked)
 
-    def copy_receiver(self, name: str, copy: str) -> None:
-        """Owe ``copy`` the same ends as the receiver ``name``; call before ``configure``."""
-        for tracked in self._tracked.values():
-            if name in tracked.sent:
-                tracked.sent[copy] = tracked.sent[name]
-            if name in tracked.behind:
-                tracked.behind.add(copy)
-
     def describe(self, cluster: ClusterLabels) -> None:
         self._labels[cluster.name], self._outdated = cluster.labels, True
         if cluster.context:
@@ -266,7 +258,8 @@ class Router:
             still_waited = receiver.follows_policy and episode and episode.short
             if self.wants(receiver, tracked) and not still_waited:
                 first = self.first_message(tracked, name, tracked.incident.opened_at)
-                tracked.sent[name] = replace(first, keys=self._alert_keys(tracked, name, first))
+                alert, keys = AlertIdentity.of(first.about), self._alert_keys(tracked, name, first)
+                tracked.sent[name] = replace(first, alert=alert, keys=keys)
         self.save(tracked)
 
     def _advance(self, tracked: TrackedIncident, event: Event) -> None:

@@ -9,7 +9,6 @@ from contextlib import suppress
 from typing import Final
 
 from etcdscope.sinks.bursts import BurstPacer
-from etcdscope.sinks.chat_text import is_note
 from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.pending import Pending, Selection, first_for_pager, most_urgent
 from etcdscope.sinks.queue_file import QueueEntry
@@ -111,7 +110,5 @@ class Scheduler:
 
     def _read(self, entry: QueueEntry) -> Pending:
         with suppress(ValueError):  # its delivery reports the error
-            message = self._decode(entry.body)
-            if not is_note(message):
-                return Pending.of(entry, message)
+            return Pending.of(entry, self._decode(entry.body))
         return Pending(entry, send_separately=True)

@@ -24,10 +24,7 @@ RETENTION_SECONDS: Final = 120 * 3600.0
 NO_END: Final = 7_258_118_400.0
 # No id that the API accepts has a colon.
 CONFIGURED_PREFIX: Final = "config:"
-_RECORD: Final = "silence"
-# Earlier releases must not read these: they would ignore the windows, and always silence.
-_RECURRING_RECORD: Final = "recurring silence"
-RECORD_KINDS: Final = (_RECORD, _RECURRING_RECORD)
+SILENCE_RECORD: Final = "silence"
 
 SilenceState = Literal["pending", "active", "expired"]
 
@@ -96,8 +93,8 @@ class SilenceStore:
         self.changes = 0
         self.configured: tuple[Silence, ...] = ()
         self._queue = queue
-        self._silences = queue.load_records(_RECORD, Silence)
-        for silence in queue.load_records(_RECURRING_RECORD, Silence).values():
+        self._silences: dict[str, Silence] = {}
+        for silence in queue.load_records(SILENCE_RECORD, Silence).values():
             try:
                 _require_windows(silence)
             except SettingsError as error:  # this host may lack its time zone
@@ -176,19 +173,12 @@ class SilenceStore:
         if oldest.ends_at > now:
             raise SettingsError(f"There are {MAX_SILENCES} silences already. Expire some of them.")
         del self._silences[oldest.id]
-        self._queue.save_record(_record_of(oldest), oldest.id, None)
+        self._queue.save_record(SILENCE_RECORD, oldest.id, None)
 
     def _save(self, silence: Silence) -> None:
         self.changes += 1
-        old = self._silences.get(silence.id, silence)
-        if _record_of(old) != _record_of(silence):
-            self._queue.save_record(_record_of(old), silence.id, None)
         self._silences[silence.id] = silence
-        self._queue.save_record(_record_of(silence), silence.id, silence)
-
-
-def _record_of(silence: Silence) -> str:
-    return _RECURRING_RECORD if silence.recurrence else _RECORD
+        self._queue.save_record(SILENCE_RECORD, silence.id, silence)
 
 
 def _require_windows(silence: Silence) -> None:

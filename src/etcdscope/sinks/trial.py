@@ -10,6 +10,7 @@ from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import EventKind, Incident, Step
 from etcdscope.model.protocols import Clock, DeliveryError
 from etcdscope.model.records import replace
+from etcdscope.sinks.alert_identity import AlertIdentity
 from etcdscope.sinks.alert_keys import AlertKeys
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.notification import Notification, NotificationThread
@@ -102,5 +103,6 @@ def _start(now: float, url: str) -> Notification:
         incident.cluster,
         incident,
         thread=thread,
+        alert=AlertIdentity.of(incident),
         keys=AlertKeys(incident.id),
     )

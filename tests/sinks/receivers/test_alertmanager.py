@@ -290,23 +290,6 @@ async def test_rejected_alerts_are_not_retried(alertmanager: FakeAlertmanager) -
     assert await alertmanager.publish() == []
 
 
-async def test_after_a_restart_open_alerts_continue_and_others_are_resolved(
-    alertmanager: FakeAlertmanager,
-) -> None:
-    alertmanager.sink.resume([opened(incident(1))])
-    old = AT - 100
-
-    alerts = await alertmanager.publish(opened(incident(1), old), opened(incident(2), old))
-
-    assert sorted((a["labels"]["member"], a["endsAt"]) for a in alerts) == [
-        ("1", ALIVE),
-        ("2", moment(AT)),
-    ]
-    (again,) = await alertmanager.publish()
-    assert again["labels"]["member"] == "1"
-    assert len(await alertmanager.publish(opened(incident(2), AT + 1))) == 2
-
-
 async def test_an_alert_of_the_previous_run_is_resolved_by_its_own_labels(
     alertmanager: FakeAlertmanager,
 ) -> None:

@@ -3,7 +3,6 @@ import json
 import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
-from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.receivers.google_chat import (
@@ -34,11 +33,11 @@ def test_last_message_says_how_it_ended() -> None:
     ]
 
 
-async def test_messages_of_an_incident_share_a_thread_and_notes_are_left_out() -> None:
-    one, note = incident(), incident(2, severity=Severity.INFO)
+async def test_messages_of_an_incident_share_a_thread() -> None:
+    one = incident()
     async with receiving() as there:
         sink = GoogleChatSink(Receiver(there.url), "google-chat", FakeClock())
-        await sink.deliver([opened(one), opened(note), changed(one), closed(one)])
+        await sink.deliver([opened(one), changed(one), closed(one)])
         await sink.post.close()
 
     assert [json.loads(request.body)["thread"] for request in there.requests] == [

@@ -4,7 +4,7 @@ import pytest
 from tests.sinks.fakes import FakeClock, closed, incident, opened
 from tests.sinks.services import AIOSMTPD_WARNING, mail_server
 from tests.sinks.test_paging import emptied
-from tests.sinks.test_routing import agent, make, receiver
+from tests.sinks.test_routing import make
 
 from etcdscope.sinks.receivers.mail import EmailOptions
 
@@ -31,20 +31,6 @@ async def test_a_deferred_recipient_is_named_and_gets_the_mail_later(tmp_path):
     assert failing == [(f"email {BOB}", f"the mail server 127.0.0.1 refused {BOB}: 450 greylisted")]
     assert mailbox.recipients == [ANN, ANN, BOB, BOB]
     assert mailbox.accepted[0].items() == mailbox.accepted[2].items()
-
-
-async def test_each_recipient_continues_the_queue_that_they_shared_in_version_0_2(tmp_path):
-    async with agent(tmp_path, receiver(name="email", to=f"{ANN} {BOB}", hangs=True)) as outbox:
-        outbox.put([opened(incident())])
-
-    async with (
-        mail_server(tmp_path, "none") as mailbox,
-        agent(tmp_path, *queues(mailbox, ANN, BOB)) as outbox,
-    ):
-        assert await outbox.flush(60)
-
-    assert sorted(mailbox.recipients) == [ANN, ANN, BOB, BOB]
-    assert sum("] Removed: " in one.get_content() for one in mailbox.accepted) == 2
 
 
 async def test_a_summary_links_to_every_incident(tmp_path):

@@ -62,11 +62,11 @@ def test_phone_rings_while_something_is_wrong(
     assert (headers["Title"], headers["Priority"]) == (title, priority)
 
 
-async def test_events_are_posted_to_the_topic_and_notes_are_left_out() -> None:
-    one, note = incident(summary="m1 → m2 is slow"), incident(2, severity=Severity.INFO)
+async def test_events_are_posted_to_the_topic() -> None:
+    one = incident(summary="m1 → m2 is slow")
     async with receiving() as there:
         sink = NtfySink(Receiver(f"{there.url}/etcd"), "ntfy", FakeClock())
-        await sink.deliver([opened(one), opened(note), changed(one), closed(one)])
+        await sink.deliver([opened(one), changed(one), closed(one)])
         await sink.post.close()
 
     assert [request.path for request in there.requests] == ["/etcd"] * 3

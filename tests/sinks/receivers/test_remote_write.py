@@ -62,12 +62,10 @@ def test_a_header_needs_name_and_value(header: str) -> None:
         options.queues(FakeClock())
 
 
-async def delivered(there, requests, uncompressed=()):
+async def delivered(there, requests):
     clock = FakeClock()
     outbox = Outbox(RemoteWriteOptions(remote_write=(there.url,)).queues(clock), clock)
     (delivery,) = outbox.deliveries
-    for request in uncompressed:
-        outbox.queue.put(delivery.name, request)
     for request in requests:
         outbox.put_history(request)
     await delivery.deliver_once()
@@ -95,13 +93,6 @@ async def test_samples_out_of_bounds_do_not_cost_the_fresh_ones():
 
     assert [unpacked(one.body) for one in there.requests[1:]] == [b"old", b"new", b"newer"]
     assert (health.delivered, health.dropped, health.pending) == (2, 1, 0)
-
-
-async def test_uncompressed_requests_of_an_earlier_version_are_delivered():
-    async with receiving() as there:
-        await delivered(there, [b"\nnew"], uncompressed=[b"\nold"])
-
-    assert unpacked(there.requests[0].body) == b"\nold\nnew"
 
 
 @pytest.mark.parametrize(("mib", "pending"), [(1, 10), (2, 20)])

@@ -3,7 +3,6 @@ import json
 import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
-from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
 from etcdscope.sinks.http import Receiver
@@ -45,11 +44,11 @@ def test_last_message_says_how_it_ended() -> None:
     ]
 
 
-async def test_each_event_is_a_message_and_notes_are_left_out() -> None:
-    one, note = incident(), incident(2, severity=Severity.INFO)
+async def test_each_event_is_a_message() -> None:
+    one = incident()
     async with receiving() as there:
         sink = SlackSink(Receiver(there.url + HOOK), "slack", FakeClock())
-        await sink.deliver([opened(one), opened(note), changed(one), closed(one)])
+        await sink.deliver([opened(one), changed(one), closed(one)])
         await sink.post.close()
 
     titles = [json.loads(request.body)["text"].split(":")[0] for request in there.requests]

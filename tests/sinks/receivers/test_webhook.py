@@ -59,14 +59,6 @@ def test_an_event_names_its_cluster_if_there_are_several(event: Event) -> None:
     assert "cluster_name" not in json.loads(alone)["event"]
 
 
-def test_events_queued_by_an_earlier_version_are_delivered() -> None:
-    """It knew no names of clusters."""
-    kept = msgspec.msgpack.decode(encode_event(EFFECTS[0]))
-    del kept["thread"], kept["cluster_name"], kept["incident"]["cluster_name"]
-
-    assert msgspec.msgpack.decode(msgspec.msgpack.encode(kept), type=Notification) == EFFECTS[0]
-
-
 def test_a_retry_has_the_same_event_id() -> None:
     ids = {identity(event, "agent-1") for event in EFFECTS}
 

@@ -100,4 +100,4 @@ def chat_id(delivery: Delivery) -> str:
 
 def _is_shared(message: Notification) -> bool:
     """Each agent reports its own failures."""
-    return bool(message.incident and message.thread.key and not message.thread.agent)
+    return not message.thread.agent

@@ -31,7 +31,8 @@ class ChatThread(Struct, frozen=True):
 
     @classmethod
     def of(cls, message: Notification, receiver: str) -> "ChatThread":
-        scope, thread = digest(receiver, message.cluster_key), message.thread
+        thread = message.thread
+        scope = digest(receiver, thread.cluster)
         return cls(scope, thread.key, message.about.id, thread.summary, thread.at)
 
     @property

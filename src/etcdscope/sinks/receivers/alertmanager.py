@@ -27,10 +27,9 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import format_evidence, numbered_steps, share
 from etcdscope.model.text.labels import prometheus_labels
 from etcdscope.model.text.printable import one_line
-from etcdscope.sinks.alert_identity import AlertIdentity
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, RefusedError, named_by_host, receivers_at
-from etcdscope.sinks.notification import Notification, NotificationThread
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.receivers import receiver
 
 API: Final = "/api/v2/alerts"
@@ -113,18 +112,14 @@ class AlertmanagerSink:
         self.clock = clock
         self._open: dict[str, Incident] = {}
         self._ended: dict[str, Incident] = {}
-        self._threads: dict[str, NotificationThread] = {}
-        self._identities: dict[str, AlertIdentity | None] = {}
+        self._latest: dict[str, Notification] = {}
         self._previous_names: dict[str, str] = {}
         self._sent: dict[Labels, Incident] = {}
-        self._resumed: tuple[float, frozenset[str]] | None = None
 
     def resume(self, sent: Sequence[Notification]) -> None:
-        """Continue with these incidents. Queued events of other incidents resolve their alerts."""
+        """Continue with these incidents."""
         incidents = [last.about for last in sent]
-        self._threads |= {last.about.id: last.thread for last in sent}
-        self._identities |= {last.about.id: last.alert for last in sent}
-        self._resumed = (self.clock.now(), frozenset(i.id for i in incidents))
+        self._latest |= {last.about.id: last for last in sent}
         self._open |= {i.id: i for i in incidents if i.severity >= self.settings.min_severity}
         self._sent |= {self._labels(i): i for i in self._open.values()}
 
@@ -145,21 +140,12 @@ class AlertmanagerSink:
         self._mark_sent(firing)
 
     def _update(self, event: Notification, incident: Incident) -> None:
-        self._threads[incident.id] = event.thread
-        self._identities[incident.id] = event.alert
-        is_over = event.kind is EventKind.CLOSED or self._is_from_previous_run(event, incident)
-        if is_over or incident.severity < self.settings.min_severity:
+        self._latest[incident.id] = event
+        if event.kind is EventKind.CLOSED or incident.severity < self.settings.min_severity:
             self._open.pop(incident.id, None)
             self._ended[incident.id] = incident
         else:
             self._open[incident.id] = incident
-
-    def _is_from_previous_run(self, event: Notification, incident: Incident) -> bool:
-        """Return whether version 0.1 queued it and nothing will end it, as the router would."""
-        if self._resumed is None or event.thread.key:
-            return False
-        resumed_at, still_open = self._resumed
-        return event.at < resumed_at and incident.id not in still_open
 
     def _alerts(self, firing: Mapping[Labels, Incident]) -> list[Alert]:
         """Return resolved alerts, then open ones, each set of labels once."""
@@ -188,14 +174,14 @@ class AlertmanagerSink:
         """Remember which alerts Alertmanager has now."""
         self._sent = dict(firing)
         self._previous_names = {k: v for k, v in self._previous_names.items() if k in self._open}
-        self._threads = {k: v for k, v in self._threads.items() if k in self._open}
-        self._identities = {k: v for k, v in self._identities.items() if k in self._open}
+        self._latest = {k: v for k, v in self._latest.items() if k in self._open}
         self._ended.clear()
 
     def _labels(self, incident: Incident) -> Labels:
         """Return the labels. All agents use the same ones for the same fault."""
-        thread = self._threads[incident.id]
-        alert = self._identities[incident.id] or AlertIdentity(*incident.fault)
+        latest = self._latest[incident.id]
+        thread, alert = latest.thread, latest.alert
+        assert alert is not None
         subject = msgspec.to_builtins(subject_object(alert.subject, incident.names))
         cluster = {
             "cluster": incident.cluster,
@@ -225,7 +211,7 @@ class AlertmanagerSink:
             annotations=annotations(incident, was=was, became=became),
             starts_at=moment(min(incident.since, ends_at)),
             ends_at=moment(ends_at),
-            generator_url=self._threads[incident.id].url,
+            generator_url=self._latest[incident.id].thread.url,
         )
 
 

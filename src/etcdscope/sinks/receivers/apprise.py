@@ -194,7 +194,7 @@ class ApprisePager:
             del self._services[key]
 
     def _url_with(self, key: str) -> str:
-        """An alert of an earlier version has no key of ours, but that of the URL, if any."""
+        """With an empty key, the alert has that of the URL, or one that the plugin chooses."""
         parameters = [*_parameters(self._url), _MAP]
         if key:
             names = (self._key_parameter, *_KEY_SYNONYMS)

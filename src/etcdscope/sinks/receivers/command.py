@@ -95,7 +95,7 @@ def _line(event: Notification) -> bytes:
     extra = {
         "labels": event.thread.labels,
         "url": event.thread.url,
-        "alert_key": event.alert_key,
-        "replaced_alert_keys": event.replaced_alert_keys,
+        "alert_key": event.keys.current,
+        "replaced_alert_keys": event.keys.replaced,
     }
     return json_bytes(msgspec.json.encode(line | {k: v for k, v in extra.items() if v}))

@@ -14,7 +14,7 @@ import msgspec
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import split_url
-from etcdscope.sinks.chat_text import fitting_lines, heading_of, is_note
+from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, numbered, receivers_at
 from etcdscope.sinks.notification import Message, Notification
@@ -64,11 +64,10 @@ class GoogleChatSink:
     async def deliver(self, messages: Sequence[Message]) -> None:
         """Post a message for each event. Errors: ``DeliveryError``."""
         for event in messages:
-            if not is_note(event):
-                message: dict[str, object] = {"text": text(event)}
-                if isinstance(event, Notification):
-                    message["thread"] = {"threadKey": event.about.id}
-                await self.post.send(msgspec.json.encode(message), {}, self.clock.now())
+            message: dict[str, object] = {"text": text(event)}
+            if isinstance(event, Notification):
+                message["thread"] = {"threadKey": event.about.id}
+            await self.post.send(msgspec.json.encode(message), {}, self.clock.now())
 
 
 def text(event: Message) -> str:

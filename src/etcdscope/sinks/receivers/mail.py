@@ -103,7 +103,6 @@ class EmailOptions:
                 pages=True,
                 summarizes=True,
                 destination=recipient,
-                split_from=_KIND,
                 reply=sink.last_reply,
             )
 

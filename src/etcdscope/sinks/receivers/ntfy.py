@@ -13,7 +13,7 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import split_url
-from etcdscope.sinks.chat_text import fitting_lines, heading_of, is_note
+from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, checked_secret, numbered, receivers_at
 from etcdscope.sinks.notification import Message
@@ -62,8 +62,7 @@ class NtfySink:
     async def deliver(self, messages: Sequence[Message]) -> None:
         """Publish a notification for each event. Errors: ``DeliveryError``."""
         for event in messages:
-            if not is_note(event):
-                await self.post.send(text(event).encode(), headers_for(event), self.clock.now())
+            await self.post.send(text(event).encode(), headers_for(event), self.clock.now())
 
 
 def headers_for(event: Message) -> dict[str, str]:

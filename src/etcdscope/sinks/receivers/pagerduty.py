@@ -105,7 +105,7 @@ class PagerDutySink:
 
     def resume(self, sent: Sequence[Notification]) -> None:
         for last in sent:
-            self._triggered.setdefault(last.alert_key, {self._first_key})
+            self._triggered.setdefault(last.keys.current, {self._first_key})
 
     async def deliver(self, messages: Sequence[Notification]) -> None:
         for message in messages:
@@ -113,13 +113,13 @@ class PagerDutySink:
             # The new alert comes first, so that there is no moment without one.
             if message.kind is not EventKind.CLOSED:
                 # A request that fails may have arrived all the same.
-                self._triggered.setdefault(message.alert_key, set()).add(key)
+                self._triggered.setdefault(message.keys.current, set()).add(key)
                 await self._send(_trigger(message), key)
             for replaced in self._replaced.unresolved(thread, message.keys):
-                await self._resolve(replaced or thread, key)
+                await self._resolve(replaced, key)
                 self._replaced.mark_resolved(thread, replaced)
             if message.kind is EventKind.CLOSED:
-                await self._resolve(message.alert_key, key)
+                await self._resolve(message.keys.current, key)
                 self._replaced.forget(thread)
 
     async def _resolve(self, dedup_key: str, current_key: str) -> None:
@@ -150,13 +150,13 @@ def _trigger(message: Notification) -> dict[str, Any]:
     labels = [*thread.labels.items()][:_MAX_ITEMS]
     return {
         "event_action": "trigger",
-        "dedup_key": message.alert_key,
+        "dedup_key": message.keys.current,
         "client": "etcdscope",
         **({"client_url": thread.url} if thread.url else {}),
         "links": [{"href": thread.url, "text": "Incident in etcdscope"}] if thread.url else [],
         "payload": {
             "summary": one_line(f"{message.cluster_title}: {incident.title}", MAX_SUMMARY),
-            "source": one_line(message.cluster_key, 255),
+            "source": one_line(thread.cluster, 255),
             "severity": str(incident.severity),
             "timestamp": moment(incident.since),
             "component": "etcd",

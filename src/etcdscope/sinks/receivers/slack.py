@@ -12,7 +12,7 @@ import msgspec
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import Clock
-from etcdscope.sinks.chat_text import fitting_lines, heading_of, is_note
+from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, numbered, receivers_at
 from etcdscope.sinks.notification import Message
@@ -56,9 +56,8 @@ class SlackSink:
     async def deliver(self, messages: Sequence[Message]) -> None:
         """Post a message for each event. Errors: ``DeliveryError``."""
         for event in messages:
-            if not is_note(event):
-                body = msgspec.json.encode(message(event))
-                await self.post.send(body, {}, self.clock.now())
+            body = msgspec.json.encode(message(event))
+            await self.post.send(body, {}, self.clock.now())
 
 
 def message(event: Message) -> dict[str, Any]:

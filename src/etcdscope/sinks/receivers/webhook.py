@@ -124,8 +124,8 @@ def request(event: Notification, settings: WebhookSettings) -> tuple[bytes, dict
             event=msgspec.Raw(contract.line(event, event.cluster_name)),
             labels=dict(event.thread.labels) or None,
             url=event.thread.url or None,
-            alert_key=event.alert_key or None,
-            replaced_alert_keys=event.replaced_alert_keys or None,
+            alert_key=event.keys.current or None,
+            replaced_alert_keys=event.keys.replaced or None,
         )
     )
     headers = {ID_HEADER: event_id}
