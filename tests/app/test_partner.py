@@ -3,19 +3,26 @@
 import asyncio
 import os
 import sys
+from contextlib import asynccontextmanager
 from datetime import timedelta
 
+import aiohttp
 import pytest
 from aiohttp import web
 from tests.kubernetes.stacked import server_context
-from tests.sinks.fakes import receiving
+from tests.sinks.fakes import AT, incident, opened, receiving
+from tests.sinks.pair.network import Network, SimPartner
+from tests.sinks.test_routing import make, receiver, silence
 
 from etcdscope.app.partner import HttpPartner, without_dns
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.monitor.agent_settings import Agent, agent_settings
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.sinks.pair.partner import PartnerError
+from etcdscope.model.records import replace
+from etcdscope.sinks.pair.partner import AWAY_SECONDS, PartnerError
 from etcdscope.sinks.pair.status import PairCursor
+from etcdscope.surfaces.web.control import AgentControl
+from etcdscope.surfaces.web.server import serving
 from etcdscope_lab.certificates import Authority
 
 
@@ -39,7 +46,12 @@ def test_a_wrong_url_stops_the_start(url):
 
 @pytest.mark.parametrize(
     ("status", "body", "reason"),
-    [(401, "", "rejects the token"), (200, "{}", "like etcdscope"), (502, "<p>", "like etcdscope")],
+    [
+        (401, "", "rejects the token"),
+        (200, "{}", "like etcdscope"),
+        (502, "<p>", "like etcdscope"),
+        (400, '{"error": "Unknown parameter version."}', "different versions. Upgrade both"),
+    ],
 )
 async def test_an_unusable_response_has_a_reason(status, body, reason):
     async with receiving(answers=[web.Response(status=status, text=body)]) as server:
@@ -50,6 +62,50 @@ async def test_an_unusable_response_has_a_reason(status, body, reason):
         await partner.close()
 
     assert server.requests[0].headers["Authorization"] == "Bearer new"
+
+
+@asynccontextmanager
+async def agent_with_a_silence():
+    outbox = make()
+    silence(outbox)
+    outbox.serve(SimPartner(Network(), "b"))
+    control = AgentControl("", outbox)
+    async with serving("127.0.0.1:0", "", [], lambda: AT, control=control) as server:
+        yield server.url
+
+
+@pytest.mark.parametrize("is_same", [True, False], ids=["same version", "another version"])
+async def test_only_a_partner_of_the_same_version_can_hold_back_a_message(
+    is_same, monkeypatch, caplog
+):
+    if not is_same:
+        monkeypatch.setattr("etcdscope.app.partner.__version__", "99.0.0")
+    outbox = make(replace(receiver(), summarizes=True))
+    (chat,) = outbox.deliveries
+    async with agent_with_a_silence() as url:
+        outbox.serve(partner := HttpPartner(url, ""))
+        outbox.pairing.attach(chat)
+        await outbox.pairing.partner.refresh()
+        await partner.close()
+    outbox.queue.clock.advance(AWAY_SECONDS)
+    outbox.put([opened(incident())])
+    released = await chat.gate.release(stopping=False)
+
+    assert released == (0 if is_same else 1)
+    assert ("run different versions. Upgrade both agents." in caplog.text) is not is_same
+
+
+@pytest.mark.parametrize(
+    ("query", "status"),
+    [("?process=&messages=0&silences=0", 409), ("", 200)],
+    ids=["an agent of 0.7.0 or older", "a person"],
+)
+async def test_an_agent_that_names_no_version_gets_no_silences(query, status):
+    async with (
+        agent_with_a_silence() as url,
+        aiohttp.request("GET", f"{url}/api/v1/pair{query}") as response,
+    ):
+        assert (response.status, "silences" in await response.json()) == (status, status == 200)
 
 
 ASK_PARTNER = """

@@ -102,14 +102,13 @@ async def test_the_partner_copies_it_and_can_end_it():
 
 
 @simulated
-async def test_an_older_partner_does_not_see_it_and_no_partner_sees_a_configured_one():
+async def test_the_partner_does_not_see_a_configured_one():
     async with paired() as pair:
         pair.silences("a").add(ALWAYS)
         pair.silences("a").configured = (replace(ALWAYS, id="config:night"),)
         status = msgspec.to_builtins(pair.outboxes["a"].pairing.status(PairCursor()))
 
-    assert not status["silences"]
-    assert [one["id"] for one in status["recurring_silences"]] == ["s"]
+    assert [one["id"] for one in status["silences"]] == ["s"]
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,14 @@ from urllib.parse import urlencode
 
 from msgspec.structs import asdict
 
+from etcdscope import __version__
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_port, split_url
 from etcdscope.sinks.pair.partner import PartnerError
 from etcdscope.sinks.pair.status import PairCursor, PairStatus
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.pair import OTHER_VERSION
 
 
 class HttpPartner:
@@ -33,11 +35,12 @@ class HttpPartner:
         self._agent.address = replace(self._agent.address, token=token)
 
     async def status(self, cursor: PairCursor) -> PairStatus:
-        path = f"/pair?{urlencode(asdict(cursor))}"
+        path = f"/pair?{urlencode({**asdict(cursor), 'version': __version__})}"
         try:
             return await self._agent.call("GET", path, None, PairStatus)
         except Refusal as refusal:
-            raise PartnerError(str(refusal)) from None
+            # Only another version rejects the parameters.
+            raise PartnerError(OTHER_VERSION if refusal.status == 400 else str(refusal)) from None
 
     async def close(self) -> None:
         await self._agent.close()

@@ -82,8 +82,7 @@ class Pairing:
             queued=frozenset(chat_id(one) for one in working if one.entries),
             sending=frozenset(chat_id(one) for one in working if one.busy),
             messages=self._log.after(0 if is_new else known.messages),
-            silences=tuple(one for one in shared if not one.recurrence),
-            recurring_silences=tuple(one for one in shared if one.recurrence),
+            silences=tuple(shared),
             chats=frozenset(map(chat_id, self._chats)),
             closures=self.closures.all(),
         )
@@ -113,7 +112,7 @@ class Pairing:
     def _compare_chats(self) -> None:
         """Warn once of chats that the partner does not have under the same name and address."""
         status = self.partner.status
-        if status is None or status.chats is None:
+        if status is None:
             return
         chats = (chat for chat in self._chats if not chat.receiver.retired)
         unshared = [chat.name for chat in chats if chat_id(chat) not in status.chats]

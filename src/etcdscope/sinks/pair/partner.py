@@ -91,7 +91,7 @@ class Partner:
             log.info("paired with the agent on %s", one_line(status.host))
         self.status, self.heard_at, self._error = status, self._clock.now(), ""
         self._messages.merge(status.messages, self.heard_at - status.now)
-        self._silences.merge((*status.silences, *status.recurring_silences))
+        self._silences.merge(status.silences)
 
     async def _ask(self) -> PairStatus:
         name = self.client.name

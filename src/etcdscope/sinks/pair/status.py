@@ -18,13 +18,18 @@ class PairCursor(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     silences: Annotated[int, Meta(ge=0)] = 0
 
 
+class PairQuery(PairCursor, frozen=True, kw_only=True):
+    """``version``: of the agent that asks. Another version may misread messages and silences."""
+
+    version: Annotated[str, Meta(max_length=64)] = ""
+
+
 class PairStatus(Struct, frozen=True, kw_only=True):
     """One agent of a pair. Times are on its own clock, which shows ``now``.
 
     ``observed``: its latest runs. ``open_threads``: those whose end it will send. ``queued``:
     hashes of the working chats for which it has messages; ``sending``: with a request under way.
     ``chats``: hashes of all its chats. ``closures``: those of the last hour.
-    ``recurring_silences``: apart from the others, since an earlier release would always apply them.
     """
 
     host: str
@@ -38,6 +43,5 @@ class PairStatus(Struct, frozen=True, kw_only=True):
     sending: frozenset[str]
     messages: tuple[LoggedMessage, ...]
     silences: tuple[Silence, ...]
-    chats: frozenset[str] | None = None
-    closures: tuple[ClusterClosure, ...] = ()
-    recurring_silences: tuple[Silence, ...] = ()
+    chats: frozenset[str]
+    closures: tuple[ClusterClosure, ...]
