@@ -15,6 +15,7 @@ from tests.sinks.receivers.test_pagerduty import send
 from tests.sinks.receivers.test_remote_write import unpacked as from_snappy
 from tests.sinks.services import AIOSMTPD_WARNING, mail_server, pagerduty
 from tests.sinks.test_queue import saved
+from tests.sinks.test_routing import queued, receiver
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind
@@ -245,6 +246,20 @@ async def test_a_recurring_silence_of_version_0_7_keeps_its_windows_and_can_be_e
         "r": plain | {"id": "r", "recurrence": recurrence},
     }
     assert ends == {plain_id: plain["ends_at"], "r": old.clock.now()}
+
+
+async def test_an_incident_from_before_the_service_record_has_its_impact_as_its_risk(
+    release_without_record,
+):
+    old = OldQueue(release_without_record / "single")
+    impact = old.lost_member().impact
+    old.give_to("chat")
+
+    async with old.agent([receiver()]) as outbox:
+        lost = [one.about for one in queued(outbox) if one.about.cause == "member-down"]
+
+    assert impact
+    assert {one.risk for one in lost[-2:]} == {impact}  # the saved incident gives the last one
 
 
 async def test_an_interrupted_conversion_changes_nothing_and_is_repeated(old):

@@ -8,14 +8,15 @@ each step therefore looks at the values rather than at the format number.
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 import zstandard
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import EventKind
+from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.records import replace
+from etcdscope.model.stored_incident import completed_incident
 from etcdscope.sinks.alert_identity import AlertIdentity
 from etcdscope.sinks.alert_keys import AlertKeys
 from etcdscope.sinks.compression import compress
@@ -24,6 +25,8 @@ from etcdscope.sinks.notification import Notification, NotificationThread
 from etcdscope.sinks.queue_file import FORMAT, QueueEntry, QueueFile, QueueFileError
 from etcdscope.sinks.succession import fingerprint, successors
 from etcdscope.sinks.tracking import TrackedIncident
+
+AnyEvent = TypeVar("AnyEvent", bound=Event)
 
 # Version 0.1 queued notes for these too, and left them out at the delivery.
 _CHATS: Final = frozenset({"slack", "google-chat", "ntfy"})
@@ -93,7 +96,8 @@ def _entries(entries: Sequence[QueueEntry]) -> Iterator[QueueEntry]:
             yield entry if is_compressed else replace(entry, body=compress(entry.body))
             continue
         try:
-            messages[entry] = msgspec.msgpack.decode(entry.body, type=Notification)
+            message = msgspec.msgpack.decode(entry.body, type=Notification)
+            messages[entry] = _completed(message, msgspec.msgpack.decode(entry.body))
         except ValueError:  # its delivery reports the error
             yield entry
     ended = {(e.sink, m.about.id) for e, m in messages.items() if m.kind is EventKind.CLOSED}
@@ -102,6 +106,12 @@ def _entries(entries: Sequence[QueueEntry]) -> Iterator[QueueEntry]:
             yield entry
         elif message.about.severity > Severity.INFO or _kind(entry.sink) not in _CHATS:
             yield replace(entry, body=encode_event(_queued(message, entry.sink, ended)))
+
+
+def _completed(event: AnyEvent, stored: Mapping[str, Any]) -> AnyEvent:
+    if event.incident is None:
+        return event
+    return replace(event, incident=completed_incident(event.incident, stored["incident"]))
 
 
 def _queued(message: Notification, sink: str, ended: Collection[tuple[str, str]]) -> Notification:
@@ -142,15 +152,17 @@ def _records(
             yield ("silence", key), body
         elif kind == "incident":
             with suppress(ValueError):  # the router reports the error
-                tracked = msgspec.msgpack.decode(body, type=TrackedIncident)
-                yield (kind, key), msgspec.msgpack.encode(_tracked(tracked, heirs))
+                yield (kind, key), msgspec.msgpack.encode(_tracked(body, heirs))
 
 
-def _tracked(tracked: TrackedIncident, heirs: Mapping[str, Sequence[str]]) -> TrackedIncident:
+def _tracked(body: bytes, heirs: Mapping[str, Sequence[str]]) -> TrackedIncident:
+    tracked = msgspec.msgpack.decode(body, type=TrackedIncident)
+    stored = msgspec.msgpack.decode(body)
     return replace(
         tracked,
+        event=_completed(tracked.event, stored["event"]),
         sent={
-            heir: _notification(last, name)
+            heir: _notification(_completed(last, stored["sent"][name]), name)
             for name, last in tracked.sent.items()
             for heir in heirs.get(name, [name])
         },
