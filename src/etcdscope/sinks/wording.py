@@ -17,7 +17,7 @@ from etcdscope.sinks.notification import Notification
 
 MAX_CONTEXT_CHARACTERS: Final = 300
 MAX_SCOPE_CHARACTERS: Final = 200
-# Only a summary from an earlier release, which stands in for a title, can be longer.
+# Only a summary that stands in for a missing title can be longer.
 MAX_HEADLINE_CHARACTERS: Final = 200
 MAX_STILL_OPEN: Final = 3
 RESOLVED: Final = "Resolved"

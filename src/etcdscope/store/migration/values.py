@@ -8,13 +8,9 @@ from etcdscope.model.incident import Incident, Verdict
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.roster import updated_roster
+from etcdscope.model.stored_incident import completed_incident
 
 Stored = Mapping[str, Any]  # the fields as they are in the file
-
-
-def _with_risk(incident: Incident, stored: Stored) -> Incident:
-    """Before the service record, the impact was looked up from the cause, as the risk is now."""
-    return incident if "risk" in stored else replace(incident, risk=incident.impact)
 
 
 def _with_marks(verdict: Verdict, stored: Stored) -> Verdict:
@@ -34,7 +30,7 @@ def _with_roster(state: PersistedState, stored: Stored) -> PersistedState:
 
 # By class: the function that completes a decoded value.
 COMPLETIONS: Final[Mapping[type[Any], Callable[[Any, Stored], Any]]] = {
-    Incident: _with_risk,
+    Incident: completed_incident,
     Verdict: _with_marks,
     PersistedState: _with_roster,
 }
