@@ -154,7 +154,7 @@ def explain(text: str, *, runs_in: str = "") -> ExplainObject | None:
     from etcdscope.surfaces.explain.answers import answer_text
 
     require_type("text", text, str, "a string; decode bytes first")
-    page = answer_text(text.removeprefix("\ufeff"), _platform(runs_in))
+    page = answer_text(text, _platform(runs_in))
     return msgspec.convert(page.object(), ExplainObject) if page else None
 
 

@@ -51,12 +51,12 @@ def loaded(path, text, encoding="utf-8", **environ):
     return agent_settings(Cluster(config=path), environ=environ)[0]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
 def test_a_file_and_a_token_saved_on_windows_are_read(path, encoding):
-    path.with_name("token").write_bytes("s3cret\r\n".encode(encoding))
+    path.with_name("token").write_bytes("\ufeffs3cret\r\n".encode(encoding))
     text = "[agent]\r\ntoken-file = '~/token'\r\n[clusters.a]\r\nlabels.site = 'Zürich'\r\n"
 
-    settings = loaded(path, text, encoding)
+    settings = loaded(path, "\ufeff" + text, encoding)
 
     assert (settings.token, settings.labels) == ("s3cret", {"site": "Zürich"})
 

@@ -55,8 +55,8 @@ def test_a_mistake_in_the_endpoints_is_named(text, advice):
         access(endpoints=[text])
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
-def test_a_password_file_may_have_any_encoding_and_may_change(tmp_path, encoding):
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_password_file_may_have_a_byte_order_mark_and_may_change(tmp_path, encoding):
     path = tmp_path / "password"
     path.write_bytes("sésame\r\n".encode(encoding))
     security = access(user="root", password_file=path).security

@@ -23,19 +23,49 @@ def saved(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
+    ("mark", "encoding"),
+    [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-16-be")],
 )
-def test_every_encoding_reads_alike(saved, encoding):
-    data = "pässword\r\n".encode(encoding)
+def test_a_byte_order_mark_and_crlf_change_nothing(saved, mark, encoding):
+    data = f"{mark}pässword\r\n".encode(encoding)
 
     assert read_text(saved(data)) == "pässword\n"
+    assert read_text(saved(data + data)) == "pässword\n" * 2
     assert read_secret(saved(data)) == "pässword"
-    assert b"".join(as_utf8(iter([data[:9], data[9:]]))).decode() == "pässword\r\n"
+    assert b"".join(as_utf8([data[:1], data[1:9], data[9:], data], "log")).decode() == (
+        "pässword\r\n" * 2
+    )
 
 
-def test_an_unknown_encoding_is_reported_with_its_line(saved):
-    with pytest.raises(FileContentError, match="line 2 is not valid UTF-8"):
-        read_text(saved("a\nä\n".encode("cp1252")))
+@pytest.mark.parametrize(
+    ("mark", "encoding"),
+    [("", "utf-16-le"), ("", "utf-16-be"), ("", "utf-32-le"), ("\ufeff", "utf-32-le")],
+)
+def test_utf32_and_utf16_without_a_mark_are_named(saved, mark, encoding):
+    data = f"{mark}password\n".encode(encoding)
+
+    for read in (read_text, read_secret, lambda path: as_utf8([data], path)):
+        with pytest.raises(FileContentError, match="UTF-32 or UTF-16 without a byte order mark"):
+            read(saved(data))
+
+
+@pytest.mark.parametrize(
+    ("data", "reason"),
+    [
+        ("a\nä\n".encode("cp1252"), "line 2 is not valid UTF-8"),
+        ("\ufeffa\n".encode("utf-32-be"), "line 1 is not valid UTF-8"),
+        ("\ufeffa\nb".encode("utf-16-be")[:-1], "line 2 is not valid UTF-16"),
+    ],
+)
+def test_invalid_text_is_reported_with_its_line(saved, data, reason):
+    with pytest.raises(FileContentError, match=reason):
+        read_text(saved(data))
+
+
+def test_a_log_may_have_invalid_bytes_and_holes():
+    log = bytes(40) + b"first \xff\n" + bytes(9) + b"second\n"
+
+    assert b"".join(as_utf8([log], "log")) == log.replace(b"\xff", "\ufffd".encode())
 
 
 @pytest.mark.parametrize("packing", PACKINGS)

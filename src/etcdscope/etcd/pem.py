@@ -6,8 +6,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from etcdscope.inputs.text import encoding_of
-
 _MAX_FILE_BYTES: Final = 1 << 20
 _BEGIN: Final = b"-----BEGIN "
 # ASN.1: a sequence, and the version number with which the sequence of PKCS#12 begins.
@@ -34,7 +32,7 @@ def format_problem(path: Path, *, key: bool = False) -> str:
 
 
 def _other_format(data: bytes, name: str, *, key: bool) -> tuple[str, str] | None:
-    encoding = encoding_of(data).upper().replace("-LE", "LE").replace("-BE", "BE")
+    wide = _BEGIN not in data and _BEGIN in data.replace(b"\0", b"")
     binary = data.startswith(_SEQUENCE) and _BEGIN not in data
     part, program = ("-nocerts -nodes", "pkey") if key else ("-nokeys", "x509")
     pkcs7 = f"openssl pkcs7 -print_certs -in {name}"
@@ -48,7 +46,7 @@ def _other_format(data: bytes, name: str, *, key: bool) -> tuple[str, str] | Non
             "a Java keystore",
             f"keytool -importkeystore -srckeystore {name} -destkeystore etcd.p12",
         ),
-        (encoding != "UTF-8-SIG", f"{encoding} text", f"iconv -f {encoding} -t UTF-8 {name}"),
+        (wide, "UTF-16 or UTF-32 text", f"LC_ALL=C tr -cd '\\n -~' < {name}"),
         (_is_base64_of_pem(data), "base64, as in a Kubernetes Secret", f"base64 -d {name}"),
     )
     return next(((kind, command) for matches, kind, command in formats if matches), None)

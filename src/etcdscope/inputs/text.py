@@ -1,10 +1,12 @@
-"""Text files in UTF-8, UTF-16 or UTF-32, with or without a byte order mark, in any locale."""
+"""Turns the bytes of a file into text: UTF-8, or UTF-16 with a byte order mark, in any locale."""
 
-import codecs
-from collections.abc import Iterator
+import re
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from os import PathLike
 from typing import Final
+
+import webencodings
 
 from etcdscope.inputs.errors import FileContentError
 from etcdscope.inputs.packed import open_unpacked
@@ -12,42 +14,42 @@ from etcdscope.inputs.paths import expand_path
 
 MAX_TEXT_BYTES: Final = 64 * 2**20
 MAX_SECRET_BYTES: Final = 2**20
-# UTF-32 comes first, because its little-endian mark begins with that of UTF-16.
-_MARKS: Final = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
+# These two encodings are decoded without an error, to text with NULs between its letters.
+_HAS_NULS: Final = (
+    "it has NUL characters, like UTF-32 or UTF-16 without a byte order mark; save it as UTF-8"
 )
-
-
-def encoding_of(head: bytes) -> str:
-    """Return the codec for a text that begins with these bytes. The codec drops the mark."""
-    for mark, encoding in _MARKS:
-        if head.startswith(mark):
-            return encoding
-    # UTF-16 without a mark: every other byte of ASCII text is zero.
-    even, odd = head[0:8:2], head[1:8:2]
-    if odd and all(even) and not any(odd):
-        return "utf-16-le"
-    if odd and all(odd) and not any(even):
-        return "utf-16-be"
-    return "utf-8-sig"
+_SPACED_BY_NULS: Final = re.compile(r"(?:[\t\n\r -~]\x00{1,3}){4}")
+_HEAD_CHARS: Final = 64
 
 
 def decode_text(data: bytes, path: str | PathLike[str]) -> str:
     """Decode the content of a file and normalize its line endings. Errors: FileContentError."""
-    encoding = encoding_of(data)
     try:
-        text = data.decode(encoding)
+        text, _ = webencodings.decode(data, webencodings.UTF8, "strict")
     except UnicodeDecodeError as error:
-        line = error.object[: error.start].decode(encoding, "replace").count("\n") + 1
-        name = encoding.removesuffix("-sig").upper()
+        line = error.object[: error.start].decode(error.encoding).count("\n") + 1
         raise FileContentError(
-            path, f"line {line} is not valid {name}; save the file as UTF-8"
+            path, f"line {line} is not valid {error.encoding.upper()}; save the file as UTF-8"
         ) from None
-    text = text.replace("\r\n", "\n").replace("\r", "\n")
-    # `cat a b` leaves the mark of the second file at the start of a line.
+    if "\0" in text:
+        raise FileContentError(path, _HAS_NULS)
+    return without_marks(text.replace("\r\n", "\n").replace("\r", "\n"))
+
+
+def as_utf8(chunks: Iterable[bytes], path: str | PathLike[str]) -> Iterator[bytes]:
+    """Convert a stream, such as a log, to UTF-8. Errors: FileContentError.
+
+    Invalid bytes and runs of NULs do not stop it: a crash or a rotation leaves them in a log.
+    """
+    pieces, _ = webencodings.iter_decode(chunks, webencodings.UTF8, "replace")
+    first = next(pieces, "")
+    if _SPACED_BY_NULS.search(first, 0, _HEAD_CHARS):
+        raise FileContentError(path, _HAS_NULS)
+    return (text.encode() for piece in chain([first], pieces) if (text := without_marks(piece)))
+
+
+def without_marks(text: str) -> str:
+    """Remove the byte order marks that begin lines, as `cat a b` or a paste leaves them."""
     return text.replace("\n\ufeff", "\n").lstrip("\ufeff")
 
 
@@ -66,15 +68,6 @@ def read_secret(path: str | PathLike[str]) -> str:
     with expand_path(path).open("rb") as file:
         data = file.read(MAX_SECRET_BYTES + 1)
     return decode_text(_within(data, MAX_SECRET_BYTES, path), path).strip()
-
-
-def as_utf8(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Convert a stream, such as a log, to UTF-8. Invalid bytes do not stop it."""
-    first = next(chunks, b"")
-    encoding = encoding_of(first)
-    if encoding == "utf-8-sig":
-        return chain([first.removeprefix(codecs.BOM_UTF8)], chunks)
-    return map(str.encode, codecs.iterdecode(chain([first], chunks), encoding, "replace"))
 
 
 def _within(data: bytes, max_bytes: int, path: str | PathLike[str]) -> bytes:

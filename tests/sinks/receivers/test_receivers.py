@@ -69,7 +69,7 @@ def test_alertmanagers_on_one_host_have_different_names():
     assert names == ["alertmanager http://am", "alertmanager http://am (2)"]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_secret_saved_on_windows_is_the_same_secret(tmp_path, encoding):
     (tmp_path / "token").write_bytes("s3cret\r\n".encode(encoding))
 

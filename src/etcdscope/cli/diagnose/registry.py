@@ -24,7 +24,7 @@ from etcdscope.inputs.age import Identities, read_identities
 from etcdscope.inputs.moments import moment_or_none
 from etcdscope.inputs.packed import HEAD_BYTES, open_unpacked, packing_of
 from etcdscope.inputs.paths import expand_path
-from etcdscope.inputs.text import encoding_of, read_text
+from etcdscope.inputs.text import as_utf8, read_text
 
 if TYPE_CHECKING:
     from etcdscope.app.access import EtcdRoute
@@ -182,7 +182,7 @@ class RegistryQuery:
         with path.open("rb") as raw, open_unpacked(path) as file:
             if packing_of(raw.peek(HEAD_BYTES)) == "age":
                 return None
-            if has_snapshot_content(raw) or not _is_json(file.peek(HEAD_BYTES)):
+            if has_snapshot_content(raw) or not _is_json(file.peek(HEAD_BYTES), path):
                 return None
         import msgspec
 
@@ -318,5 +318,5 @@ class RegistryOutput:
         self.output.write(lambda width: lines(found, rows=self.rows, width=width))
 
 
-def _is_json(head: bytes) -> bool:
-    return head[:HEAD_BYTES].decode(encoding_of(head), "ignore").lstrip().startswith("{")
+def _is_json(head: bytes, path: Path) -> bool:
+    return b"".join(as_utf8([head], path)).lstrip().startswith(b"{")

@@ -67,7 +67,7 @@ def etcd_content(chunks: Iterator[bytes], path: str, *, is_log: bool) -> EtcdCon
 
     Errors: OSError, also for a format that may hold etcd's log but cannot be read.
     """
-    text = filter(None, as_utf8(chunks))
+    text = as_utf8(chunks, path)
     first = next(text, b"")
     if b"\n" not in first:  # some editors end lines with a carriage return alone
         first = first.replace(b"\r", b"\n")

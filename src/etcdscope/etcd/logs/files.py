@@ -44,7 +44,7 @@ def chunks(path: str) -> Iterator[bytes]:
                 raise FileContentError(path, "it holds another archive; unpack it first")
             refuse_binary_journal(head, path)
             _refuse_data(head, path)
-            yield from as_utf8(content)
+            yield from as_utf8(content, path)
     except FileContentError:
         raise
     except OSError as error:

@@ -18,7 +18,7 @@ _TIME: Final = r"""
 """
 _ROW: Final = regex(
     rf"""
-    \ufeff?(?:(?:{_QUOTED}|[^,;"{{]*+)[,;]){{0,6}}?
+    (?:(?:{_QUOTED}|[^,;"{{]*+)[,;]){{0,6}}?
     (?P<quote>"?)(?P<time>{_TIME})(?P=quote)(?P<separator>[,;]|\r?$)
     """,
     re.VERBOSE,
@@ -34,7 +34,7 @@ def split_csv_row(line: str) -> tuple[str, list[str]]:
     row = _ROW.match(line)
     if row is None:
         return "", []
-    before, after = line[: row.start("quote")].lstrip("\ufeff"), line[row.end() :].rstrip()
+    before, after = line[: row.start("quote")], line[row.end() :].rstrip()
     if row["time"].isdigit() and " " in before:  # a number in a list
         return "", []
     separator = row["separator"].strip() or before[-1:]

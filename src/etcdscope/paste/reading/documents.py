@@ -57,7 +57,7 @@ def document_in(paste: PastedText) -> Document | None:
         line.parsed.level and line.parsed.stamp and _is_unindented(line.raw) for line in paste.lines
     ):
         return None
-    lines = paste.head.decode("utf-8-sig", errors="replace").replace("\xa0", " ").splitlines()
+    lines = paste.head.decode(errors="replace").replace("\xa0", " ").splitlines()
     if len(paste.head) >= HEAD_BYTES:
         lines.pop()  # it is incomplete
     beyond_head = [line.raw for line in paste.lines if line.number > len(lines)]

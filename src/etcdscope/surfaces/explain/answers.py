@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from etcdscope.inputs.text import without_marks
 from etcdscope.model.records import replace
 from etcdscope.surfaces.explain import explain, mentioned
 from etcdscope.surfaces.explain.page import NOT_UNDERSTOOD, RUNS_IN, TROUBLE, ManualPage
@@ -26,6 +27,7 @@ def answer_text(text: str, runs_in: str = "", host: Path | None = None) -> Manua
     ``runs_in``: a place of places.toml, whatever the text shows. ``host``: the root of the files
     that decide the place if the text shows none.
     """
+    text = without_marks(text)
     name, flag, place = text.rpartition(" --runs-in ")  # the page's search has no flags
     if flag and _is_place(place):
         text, runs_in = name, runs_in or place

@@ -16,7 +16,7 @@ _STEPS: Final = (
 
 def configuration_page(evidence: PastedText) -> ManualPage | None:
     """Return the settings that conflict or have no effect; None if it is no configuration."""
-    settings = settings_in(evidence.head.decode("utf-8-sig", errors="replace"))
+    settings = settings_in(evidence.head.decode(errors="replace"))
     if settings is None or len(evidence.head) >= HEAD_BYTES:
         return None
     found = " ".join(conflicts(settings)) or "etcdscope knows of no conflict between them."
