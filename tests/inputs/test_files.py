@@ -62,6 +62,11 @@ def test_invalid_text_is_reported_with_its_line(saved, data, reason):
         read_text(saved(data))
 
 
+def test_a_log_whose_durations_are_in_another_encoding_is_refused():
+    with pytest.raises(FileContentError, match="Windows-1252"):
+        list(as_utf8([b"first\n", "took 14.4µs\n".encode("cp1252")], "log"))
+
+
 def test_a_log_may_have_invalid_bytes_and_holes():
     log = bytes(40) + b"first \xff\n" + bytes(9) + b"second\n"
 

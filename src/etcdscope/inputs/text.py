@@ -20,6 +20,9 @@ _HAS_NULS: Final = (
 )
 _SPACED_BY_NULS: Final = re.compile(r"(?:[\t\n\r -~]\x00{1,3}){4}")
 _HEAD_CHARS: Final = 64
+# Such as 14.4µs. With a replacement character in its unit, a duration would be left out unnoticed.
+_MICROSECONDS_IN_LATIN: Final = re.compile(rb"\xb5s(?<=[\d.]{2}\d\xb5s)")
+_IS_LATIN: Final = "its µ is not UTF-8, but Windows-1252 or the like; save it as UTF-8"
 
 
 def decode_text(data: bytes, path: str | PathLike[str]) -> str:
@@ -39,9 +42,15 @@ def decode_text(data: bytes, path: str | PathLike[str]) -> str:
 def as_utf8(chunks: Iterable[bytes], path: str | PathLike[str]) -> Iterator[bytes]:
     """Convert a stream, such as a log, to UTF-8. Errors: FileContentError.
 
-    Invalid bytes and runs of NULs do not stop it: a crash or a rotation leaves them in a log.
+    Stray bytes and runs of NULs do not stop it: a crash or a rotation leaves them in a log.
     """
-    pieces, _ = webencodings.iter_decode(chunks, webencodings.UTF8, "replace")
+
+    def checked(chunk: bytes) -> bytes:
+        if _MICROSECONDS_IN_LATIN.search(chunk):
+            raise FileContentError(path, _IS_LATIN)
+        return chunk
+
+    pieces, _ = webencodings.iter_decode(map(checked, chunks), webencodings.UTF8, "replace")
     first = next(pieces, "")
     if _SPACED_BY_NULS.search(first, 0, _HEAD_CHARS):
         raise FileContentError(path, _HAS_NULS)
