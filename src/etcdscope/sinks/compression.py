@@ -1,20 +1,15 @@
 """Compresses the remote write requests that wait in a queue."""
 
-from typing import Final
-
-import zstandard
-
-_compressor: Final = zstandard.ZstdCompressor()
-_decompressor: Final = zstandard.ZstdDecompressor()
+from etcdscope.inputs import zstd
 
 
 def compress(request: bytes) -> bytes:
-    return _compressor.compress(request)
+    return zstd.compress(request)
 
 
 def decompress(body: bytes) -> bytes:
     """Errors: ``ValueError``."""
     try:
-        return _decompressor.decompress(body)
-    except zstandard.ZstdError as error:
+        return zstd.decompress(body)
+    except zstd.ZstdError as error:
         raise ValueError(str(error)) from None

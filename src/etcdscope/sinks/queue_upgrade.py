@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import msgspec
-import zstandard
 
+from etcdscope.inputs import zstd
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.records import replace
@@ -92,7 +92,7 @@ def _entries(entries: Sequence[QueueEntry]) -> Iterator[QueueEntry]:
     messages: dict[QueueEntry, Notification] = {}
     for entry in entries:
         if _kind(entry.sink) == "remote":  # version 0.1 did not compress the requests
-            is_compressed = entry.body.startswith(zstandard.FRAME_HEADER)
+            is_compressed = entry.body.startswith(zstd.MAGIC)
             yield entry if is_compressed else replace(entry, body=compress(entry.body))
             continue
         try:
