@@ -6,6 +6,7 @@ Usage: python -m tests.releases.record NAME
 import asyncio
 import json
 import lzma
+import os
 import shutil
 import sys
 import tarfile
@@ -127,4 +128,6 @@ async def main(name):
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1]))
+    with TemporaryDirectory() as state:
+        os.environ["XDG_STATE_HOME"] = state  # the agents must not use that of the user
+        asyncio.run(main(sys.argv[1]))
