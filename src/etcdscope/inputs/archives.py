@@ -23,7 +23,7 @@ _ZIP_UNREADABLE: Final = (
 )
 
 
-class Entry(NamedTuple):
+class ArchiveEntry(NamedTuple):
     """Only a regular file has ``content``. Read it, if at all, before taking the next entry.
 
     ``link``: the target of a link. One that begins with a slash is relative to the archive's top.
@@ -34,7 +34,9 @@ class Entry(NamedTuple):
     link: str = ""
 
 
-def zip_entries(file: IO[bytes], name: str, count: Count = lambda *_: None) -> Iterator[Entry]:
+def zip_entries(
+    file: IO[bytes], name: str, count: Count = lambda *_: None
+) -> Iterator[ArchiveEntry]:
     """Yield the entries of a zip. Errors: OSError, such as FileContentError with ``name``."""
     if not file.seekable():
         raise UnsupportedPackingError(name, "a zip archive cannot be piped; name the file")
@@ -60,16 +62,16 @@ def zip_entries(file: IO[bytes], name: str, count: Count = lambda *_: None) -> I
         path = entry.filename.replace("\\", "/")  # as PowerShell writes it
         if stat.S_ISLNK(entry.external_attr >> 16):
             target = next(content(archive, entry), b"")[:_MAX_PATH_BYTES]
-            yield Entry(path, link=target.decode(errors="replace"))
+            yield ArchiveEntry(path, link=target.decode(errors="replace"))
         elif path.endswith("/"):
-            yield Entry(path.rstrip("/"))
+            yield ArchiveEntry(path.rstrip("/"))
         else:
-            yield Entry(path, content(archive, entry))
+            yield ArchiveEntry(path, content(archive, entry))
 
 
 def tar_entries(
     chunks: Iterator[bytes], name: str, count: Count = lambda *_: None
-) -> Iterator[Entry]:
+) -> Iterator[ArchiveEntry]:
     """Yield the entries of a tar that is not compressed. Errors: as ``zip_entries``."""
 
     def content(archive: tarfile.TarFile, entry: tarfile.TarInfo) -> Iterator[bytes]:
@@ -83,9 +85,11 @@ def tar_entries(
             count(1, max(entry.size, 0) + entry.offset_data - entry.offset)
             path = entry.name.removeprefix("./")[-_MAX_PATH_BYTES:]
             if entry.issym() or entry.islnk():  # a hard link's target begins at the top
-                yield Entry(path, link="/" * entry.islnk() + entry.linkname[:_MAX_PATH_BYTES])
+                yield ArchiveEntry(
+                    path, link="/" * entry.islnk() + entry.linkname[:_MAX_PATH_BYTES]
+                )
             else:
-                yield Entry(path, content(archive, entry) if entry.isfile() else None)
+                yield ArchiveEntry(path, content(archive, entry) if entry.isfile() else None)
         # tarfile takes a damaged or missing header for the end, which has two blocks of zeros.
         if stream.read(tarfile.BLOCKSIZE) != bytes(tarfile.BLOCKSIZE):
             raise tarfile.ReadError

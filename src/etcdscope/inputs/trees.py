@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from etcdscope.inputs.archives import Entry, tar_entries, zip_entries
+from etcdscope.inputs.archives import ArchiveEntry, tar_entries, zip_entries
 from etcdscope.inputs.chunks import chunks_of, peek
 from etcdscope.inputs.errors import FileContentError, TemporarySpaceError, reason_of
 from etcdscope.inputs.packed import (
@@ -152,7 +152,7 @@ class TreeWalk:
             for one in self._files(zip_entries(file, str(self._root), self._count), prefix):
                 yield one._replace(content=self._progress(one.content, ""))
 
-    def _files(self, entries: Iterator[Entry], prefix: str) -> Iterator[TreeFile]:
+    def _files(self, entries: Iterator[ArchiveEntry], prefix: str) -> Iterator[TreeFile]:
         """Yield the regular files of an archive, and list the links that lead out of it."""
         present, links = set[str](), dict[str, str]()
         for entry in entries:
