@@ -24,7 +24,8 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.public.contract import subject_object
 from etcdscope.model.public.reshaping import moment
 from etcdscope.model.records import replace
-from etcdscope.model.text.formatting import format_evidence, numbered_steps, share
+from etcdscope.model.text.formatting import numbered_steps, share
+from etcdscope.model.text.incident_body import Topic, incident_body
 from etcdscope.model.text.labels import prometheus_labels
 from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
@@ -217,16 +218,15 @@ class AlertmanagerSink:
 
 def annotations(incident: Incident, *, was: str = "", became: str = "") -> dict[str, str]:
     """Return the texts for humans, which do not identify the alert."""
+    body = incident_body(incident)
     texts = {
         "summary": incident.title,
         "description": incident.summary,
         "cause": incident.cause,
-        "why": "; ".join(format_evidence(e, incident.names) for e in incident.evidence if e.for_),
-        "ruled_out": "; ".join(f"{r.cause}: {r.by}" for r in incident.ruled_out),
-        "alternatives": "; ".join(
-            f"{a.cause} ({share(a.confidence, 1)}): {a.why}" for a in incident.alternatives
-        ),
-        "effects": ", ".join(incident.effects),
+        "why": "; ".join(body.texts(Topic.EVIDENCE)),
+        "ruled_out": "; ".join(body.texts(Topic.RULED_OUT)),
+        "alternatives": "; ".join(body.texts(Topic.OTHER_CAUSES)),
+        "effects": "; ".join(body.texts(Topic.EFFECTS)),
         "impact": incident.impact,
         "next_test": incident.next_test,
         "confidence": share(incident.confidence, 1),
