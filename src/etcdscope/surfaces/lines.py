@@ -13,7 +13,7 @@ from rich.text import Text
 
 from etcdscope.model.incident import Step
 from etcdscope.model.runbook import labelled_steps
-from etcdscope.model.text.incident_body import Entry
+from etcdscope.model.text.incident_body import BodyEntry
 from etcdscope.model.text.printable import MAX_LINE_CHARS, replace_unprintable
 
 # The minimum width of wrapped text.
@@ -56,7 +56,7 @@ def runbook_lines(steps: Iterable[Step], indent: str = "  ") -> list[WrappedLine
     return [one for label, step in labelled_steps(steps) for one in step_lines(label, step, indent)]
 
 
-def step_lines(label: str, step: Step | Entry, indent: str = "  ") -> list[WrappedLine]:
+def step_lines(label: str, step: Step | BodyEntry, indent: str = "  ") -> list[WrappedLine]:
     deeper = " " * max(len(label) + 2, 5)  # than the wrapped lines of the sentence
     command = [command_line(indent + deeper, step.run)] if step.run else []
     return [line(f"{indent}{label} " if label else indent, step.say), *command]

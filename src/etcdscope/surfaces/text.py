@@ -35,7 +35,7 @@ from etcdscope.model.text.formatting import (
     subject_label,
     zone_name,
 )
-from etcdscope.model.text.incident_body import Body, Entry, Section, Topic, incident_body
+from etcdscope.model.text.incident_body import Body, BodyEntry, Section, Topic, incident_body
 from etcdscope.surfaces.cluster_facts import version_and_backup, versions_of
 from etcdscope.surfaces.lines import (
     EMPTY,
@@ -215,7 +215,7 @@ def entry_lines(sections: Iterable[Section]) -> list[WrappedLine]:
     return [text for one in sections for entry in one.entries for text in _entry(one.topic, entry)]
 
 
-def _entry(topic: Topic, entry: Entry) -> Iterator[WrappedLine]:
+def _entry(topic: Topic, entry: BodyEntry) -> Iterator[WrappedLine]:
     if topic not in _MARKS:
         yield from step_lines(entry.label, entry)
         yield from (text for step in entry.steps for text in step_lines(step.label, step, "    "))
@@ -226,7 +226,7 @@ def _entry(topic: Topic, entry: Entry) -> Iterator[WrappedLine]:
         yield command_line("       ", entry.run)
 
 
-def folded_alternative(entry: Entry, where: str = "") -> WrappedLine:
+def folded_alternative(entry: BodyEntry, where: str = "") -> WrappedLine:
     length = f" ({plural(len(entry.steps), 'step')}{where})"
     return line(f"  {entry.label} ", entry.say, (length, DIM))
 

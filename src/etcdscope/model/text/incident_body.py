@@ -38,7 +38,7 @@ WHAT_TO_DO: Final = "what to do"
 PAST_STEPS: Final = "steps recommended at that time"
 
 
-class Entry(Struct, frozen=True):
+class BodyEntry(Struct, frozen=True):
     """One statement, with the command that belongs to it.
 
     ``label``: of a step or an alternative, such as "1.", "a." or "a1.".
@@ -49,7 +49,7 @@ class Entry(Struct, frozen=True):
     run: str = ""
     label: str = ""
     source: str = ""
-    steps: tuple["Entry", ...] = ()
+    steps: tuple["BodyEntry", ...] = ()
 
 
 class Section(Struct, frozen=True):
@@ -57,7 +57,7 @@ class Section(Struct, frozen=True):
 
     topic: Topic
     heading: str
-    entries: tuple[Entry, ...]
+    entries: tuple[BodyEntry, ...]
 
 
 class Body(Struct, frozen=True):
@@ -68,7 +68,7 @@ class Body(Struct, frozen=True):
     def select(self, *topics: Topic) -> list[Section]:
         return [section for section in self.sections if section.topic in topics]
 
-    def entries(self, topic: Topic) -> list[Entry]:
+    def entries(self, topic: Topic) -> list[BodyEntry]:
         return [entry for section in self.select(topic) for entry in section.entries]
 
     def texts(self, topic: Topic) -> list[str]:
@@ -85,40 +85,42 @@ class Body(Struct, frozen=True):
 
 
 def incident_body(incident: Incident) -> Body:
-    def fact(evidence: Evidence) -> Entry:
-        return Entry(format_evidence(evidence, incident.names), source=evidence.source)
+    def fact(evidence: Evidence) -> BodyEntry:
+        return BodyEntry(format_evidence(evidence, incident.names), source=evidence.source)
 
     runbook = outline(incident.runbook)
     other_causes = (f"{a.cause} ({share(a.confidence, 1)}): {a.why}" for a in incident.alternatives)
-    test = Entry(incident.next_test, incident.test.run if incident.test else "")
+    test = BodyEntry(incident.next_test, incident.test.run if incident.test else "")
     alternatives = (
-        Entry(one.title, label=f"{one.letter}.", steps=_numbered(one.steps, one.letter))
+        BodyEntry(one.title, label=f"{one.letter}.", steps=_numbered(one.steps, one.letter))
         for one in runbook.alternatives
     )
     sections = (
         _section(Topic.EVIDENCE, WHY, (fact(one) for one in incident.evidence if one.for_)),
         _section(Topic.AGAINST, WHY, (fact(one) for one in incident.evidence if not one.for_)),
-        _section(Topic.RULED_OUT, WHY, (Entry(f"{r.cause}: {r.by}") for r in incident.ruled_out)),
-        _section(Topic.EFFECTS, WHY, [Entry(", ".join(incident.effects))]),
-        _section(Topic.OTHER_CAUSES, WHY, map(Entry, other_causes)),
+        _section(
+            Topic.RULED_OUT, WHY, (BodyEntry(f"{r.cause}: {r.by}") for r in incident.ruled_out)
+        ),
+        _section(Topic.EFFECTS, WHY, [BodyEntry(", ".join(incident.effects))]),
+        _section(Topic.OTHER_CAUSES, WHY, map(BodyEntry, other_causes)),
         _section(Topic.TEST, WHY, [test]),
-        _section(Topic.IMPACT, "what it means", [Entry(incident.impact)]),
+        _section(Topic.IMPACT, "what it means", [BodyEntry(incident.impact)]),
         _section(
             Topic.STEPS, WHAT_TO_DO if incident.open else PAST_STEPS, _numbered(runbook.steps)
         ),
         _section(
             Topic.VERIFICATION,
             "how to see that it worked",
-            (Entry(step.say, step.run) for step in runbook.verification),
+            (BodyEntry(step.say, step.run) for step in runbook.verification),
         ),
         _section(Topic.ALTERNATIVES, "alternatives", alternatives),
     )
     return Body(tuple(section for section in sections if section.entries))
 
 
-def _section(topic: Topic, heading: str, entries: Iterable[Entry]) -> Section:
+def _section(topic: Topic, heading: str, entries: Iterable[BodyEntry]) -> Section:
     return Section(topic, heading, tuple(entry for entry in entries if entry.say))
 
 
-def _numbered(steps: Iterable[Step], letter: str = "") -> tuple[Entry, ...]:
-    return tuple(Entry(step.say, step.run, f"{letter}{n}.") for n, step in enumerate(steps, 1))
+def _numbered(steps: Iterable[Step], letter: str = "") -> tuple[BodyEntry, ...]:
+    return tuple(BodyEntry(step.say, step.run, f"{letter}{n}.") for n, step in enumerate(steps, 1))

@@ -10,11 +10,11 @@ from etcdscope.surfaces.document.axis import logarithmic_axis, round_axis
 from etcdscope.surfaces.document.blocks import (
     Block,
     ChartBlock,
+    ChartPoint,
+    ChartSeries,
     HeadingBlock,
     Limit,
     ParagraphBlock,
-    Point,
-    Series,
     TableBlock,
 )
 from etcdscope.surfaces.document.page import page
@@ -65,11 +65,11 @@ def _chart(
 ) -> ChartBlock:
     measured = [(at, one) for at, one in latencies if one.count]
 
-    def points(name: str) -> list[Point]:
+    def points(name: str) -> list[ChartPoint]:
         values = ((at, getattr(one, name)) for at, one in measured)
-        return [Point(x, y, f"{name} {duration(y)} at {label(x)}") for x, y in values]
+        return [ChartPoint(x, y, f"{name} {duration(y)} at {label(x)}") for x, y in values]
 
-    series = [Series(name, [points(name)], style) for name, style in _STYLES.items()]
+    series = [ChartSeries(name, [points(name)], style) for name, style in _STYLES.items()]
     seconds = [target, *(value for _, one in measured for value in (one.p50, one.max))]
     x = round_axis(max((at for at, _ in measured), default=0.0) or 1.0, label)
     y = logarithmic_axis(max(min(seconds), _SHORTEST), max(*seconds, _SHORTEST), duration)

@@ -15,7 +15,7 @@ _Label = Callable[[float], str]
 
 
 @dataclass(frozen=True)
-class Axis:
+class ChartAxis:
     low: float
     high: float
     labels: Sequence[str]
@@ -29,16 +29,16 @@ class Axis:
         return 100 * (value - self.low) / (self.high - self.low)
 
 
-def linear_axis(low: float, high: float, label: _Label, steps: int = 2) -> Axis:
-    return Axis(low, high, [label(low + (high - low) * n / steps) for n in range(steps + 1)])
+def linear_axis(low: float, high: float, label: _Label, steps: int = 2) -> ChartAxis:
+    return ChartAxis(low, high, [label(low + (high - low) * n / steps) for n in range(steps + 1)])
 
 
-def time_axis(span: Interval, zone: tzinfo | None) -> Axis:
+def time_axis(span: Interval, zone: tzinfo | None) -> ChartAxis:
     layout = "%H:%M:%S" if span[1] - span[0] < _DAY else "%b %d %H:%M"
     return linear_axis(*span, lambda at: moment(at, zone).strftime(layout))
 
 
-def round_axis(highest: float, label: _Label) -> Axis:
+def round_axis(highest: float, label: _Label) -> ChartAxis:
     """Return an axis from zero, with round numbers for labels."""
     decade = 10.0 ** floor(log10(highest / _MOST_STEPS))
     step = next(n * decade for n in (1, 2, 5, 10) if _MOST_STEPS * n * decade >= highest)
@@ -46,7 +46,7 @@ def round_axis(highest: float, label: _Label) -> Axis:
     return linear_axis(0.0, steps * step, label, steps)
 
 
-def logarithmic_axis(lowest: float, highest: float, label: _Label) -> Axis:
+def logarithmic_axis(lowest: float, highest: float, label: _Label) -> ChartAxis:
     """Return an axis of whole decades."""
     ticks = [10.0**decade for decade in range(floor(log10(lowest)), floor(log10(highest)) + 2)]
-    return Axis(ticks[0], ticks[-1], [*map(label, ticks)], logarithmic=True)
+    return ChartAxis(ticks[0], ticks[-1], [*map(label, ticks)], logarithmic=True)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from etcdscope.model.disruption import Interval
 from etcdscope.model.incident import Step
-from etcdscope.surfaces.document.axis import Axis
+from etcdscope.surfaces.document.axis import ChartAxis
 
 
 @dataclass(frozen=True)
@@ -47,7 +47,7 @@ class FoldedBlock:
     blocks: Sequence["Block"]
 
 
-class Point(NamedTuple):
+class ChartPoint(NamedTuple):
     """A point with a ``tooltip`` is drawn as a dot."""
 
     x: float
@@ -56,11 +56,11 @@ class Point(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Series:
+class ChartSeries:
     """``runs``: the points of each run are connected."""
 
     label: str
-    runs: Sequence[Sequence[Point]]
+    runs: Sequence[Sequence[ChartPoint]]
     style: str = ""
 
 
@@ -74,30 +74,30 @@ class ChartBlock:
     """``marked``: a part of the x axis, such as the time of an incident."""
 
     title: str
-    series: Sequence[Series]
-    x: Axis
-    y: Axis
+    series: Sequence[ChartSeries]
+    x: ChartAxis
+    y: ChartAxis
     limit: Limit | None = None
     marked: Interval | None = None
 
 
-class Bar(NamedTuple):
+class LaneBar(NamedTuple):
     span: Interval
     style: str
     tooltip: str
 
 
-class Lane(NamedTuple):
+class TimeLane(NamedTuple):
     name: str
-    bars: Sequence[Bar]
+    bars: Sequence[LaneBar]
 
 
 @dataclass(frozen=True)
 class LanesBlock:
     """Bars over time. ``legend``: what a style means."""
 
-    lanes: Sequence[Lane]
-    x: Axis
+    lanes: Sequence[TimeLane]
+    x: ChartAxis
     title: str = ""
     legend: Mapping[str, str] = field(default_factory=dict)
 

@@ -4,8 +4,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from etcdscope.model.disruption import Interval
-from etcdscope.surfaces.document.axis import Axis
-from etcdscope.surfaces.document.blocks import Bar, ChartBlock, LanesBlock, Point, Series
+from etcdscope.surfaces.document.axis import ChartAxis
+from etcdscope.surfaces.document.blocks import (
+    ChartBlock,
+    ChartPoint,
+    ChartSeries,
+    LaneBar,
+    LanesBlock,
+)
 from etcdscope.surfaces.document.html_file import Html, tag
 
 _COLOURS: Final = 7  # --m0 to --m6 in tokens.css
@@ -14,10 +20,10 @@ _MOST_LARGE_DOTS: Final = 50
 
 
 def lanes(block: LanesBlock) -> Html:
-    def bar(one: Bar) -> Html:
+    def bar(one: LaneBar) -> Html:
         return tag("i", class_=one.style, style=_extent(one.span, block.x), title=one.tooltip)
 
-    rows = []
+    rows: list[Html] = []
     for lane in block.lanes:
         rows += [tag("span", lane.name)] if lane.name else []
         rows.append(tag("div", *map(bar, lane.bars), class_="bar"))
@@ -50,8 +56,8 @@ def line_chart(block: ChartBlock) -> Html:
     )
 
 
-def _paths(series: Series, chart: ChartBlock) -> Iterator[Html]:
-    def path(points: Sequence[Point]) -> str:
+def _paths(series: ChartSeries, chart: ChartBlock) -> Iterator[Html]:
+    def path(points: Sequence[ChartPoint]) -> str:
         """A line of no length has round ends, so a single point is a dot."""
         places = [f"{chart.x.percent(x):.2f} {100 - chart.y.percent(y):.1f}" for x, y, _ in points]
         return f"M{'L'.join(places)}h.01" if places else ""
@@ -72,10 +78,10 @@ def _key(say: str, **look: str) -> Html:
     return tag("span", tag("i", **look), say)
 
 
-def _labels(axis: Axis, direction: str) -> Html:
+def _labels(axis: ChartAxis, direction: str) -> Html:
     return tag("div", *(tag("span", text) for text in axis.labels), class_=f"axis {direction}")
 
 
-def _extent(span: Interval, axis: Axis) -> str:
+def _extent(span: Interval, axis: ChartAxis) -> str:
     left, right = map(axis.percent, span)
     return f"left:{left:.3f}%;width:{right - left:.3f}%"

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from etcdscope.model.incident import Step
-from etcdscope.model.text.incident_body import Body, Entry, Section, Topic
+from etcdscope.model.text.incident_body import Body, BodyEntry, Section, Topic
 from etcdscope.surfaces.document.blocks import Block, ListBlock
 
 
@@ -22,5 +22,5 @@ def step_lists(section: Section) -> Iterator[Block]:
         yield _steps(section.entries, numbered=section.topic is Topic.STEPS)
 
 
-def _steps(entries: Iterable[Entry], *, numbered: bool) -> ListBlock:
+def _steps(entries: Iterable[BodyEntry], *, numbered: bool) -> ListBlock:
     return ListBlock([Step(entry.say, entry.run) for entry in entries], numbered)

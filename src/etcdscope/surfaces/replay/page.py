@@ -8,14 +8,14 @@ from etcdscope.model.text.formatting import moment
 from etcdscope.model.text.incident_body import RUNBOOK, WHY, Topic, incident_body
 from etcdscope.surfaces.document.axis import time_axis
 from etcdscope.surfaces.document.blocks import (
-    Bar,
     Block,
     FoldedBlock,
     HeadingBlock,
-    Lane,
+    LaneBar,
     LanesBlock,
     ListBlock,
     ParagraphBlock,
+    TimeLane,
 )
 from etcdscope.surfaces.document.incident import evidence_list, step_lists
 from etcdscope.surfaces.document.page import page as html_page
@@ -68,17 +68,17 @@ def _titled_list(level: int, title: str, lines: Iterable[str]) -> Iterator[Block
 
 
 def _lanes(report: ClusterReport, seen: Sequence[MatchedAlert], zone: tzinfo | None) -> LanesBlock:
-    bars: dict[str, list[Bar]] = {}
+    bars: dict[str, list[LaneBar]] = {}
     for incident in (*report.incidents, *report.notes):
         time = incident.since, incident.closed_at or report.until
-        bar = Bar(time, str(incident.severity), incident.summary)
+        bar = LaneBar(time, str(incident.severity), incident.summary)
         bars.setdefault(incident.cause, []).append(bar)
     for one in seen:
         time = one.alert.since, one.alert.until or report.until
         sentence = alert_sentence(one, report, zone, one.incident)
-        bar = Bar(time, "info" if one.incident else "info hatched", sentence)
+        bar = LaneBar(time, "info" if one.incident else "info hatched", sentence)
         bars.setdefault(f"alert {one.alert.name}", []).append(bar)
-    lanes = [Lane(name, found) for name, found in bars.items()]
+    lanes = [TimeLane(name, found) for name, found in bars.items()]
     return LanesBlock(lanes, time_axis((report.since, report.until), zone))
 
 

@@ -14,13 +14,13 @@ from etcdscope.store.chunks import Floats
 from etcdscope.store.sampler import SLOT
 from etcdscope.surfaces.document.axis import linear_axis, time_axis
 from etcdscope.surfaces.document.blocks import (
-    Bar,
     ChartBlock,
-    Lane,
+    ChartPoint,
+    ChartSeries,
+    LaneBar,
     LanesBlock,
     Limit,
-    Point,
-    Series,
+    TimeLane,
 )
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.view.chart_data import Drawn
@@ -39,7 +39,7 @@ _SERVICE_LABELS: Final = {
 def availability_bar(availability: Availability, zone: tzinfo) -> LanesBlock:
     span = availability.periods[0].begin, availability.periods[-1].end
     bars = [
-        Bar(
+        LaneBar(
             (one.begin, one.end),
             one.state.name.lower(),
             f"{timestamp(one.begin, zone)} {one.state.label}, {length(one.end - one.begin)}",
@@ -47,7 +47,7 @@ def availability_bar(availability: Availability, zone: tzinfo) -> LanesBlock:
         for one in availability.periods
     ]
     legend = {state.name.lower(): state.label for state in ServiceState}
-    return LanesBlock([Lane("", bars)], time_axis(span, zone), legend=legend)
+    return LanesBlock([TimeLane("", bars)], time_axis(span, zone), legend=legend)
 
 
 def service_bars(members: Sequence[MemberService], span: Interval, zone: tzinfo) -> LanesBlock:
@@ -56,12 +56,12 @@ def service_bars(members: Sequence[MemberService], span: Interval, zone: tzinfo)
     def style(serves: str) -> str:
         return f"serves-{serves.replace(' ', '-')}"
 
-    def bar(begin: float, end: float, serves: str) -> Bar:
-        return Bar(
+    def bar(begin: float, end: float, serves: str) -> LaneBar:
+        return LaneBar(
             (begin, end), style(serves), f"{_SERVICE_LABELS[serves]}, {elapsed(end - begin)}"
         )
 
-    lanes = [Lane(m.name, [bar(p.begin, p.end, p.serves) for p in m.periods]) for m in members]
+    lanes = [TimeLane(m.name, [bar(p.begin, p.end, p.serves) for p in m.periods]) for m in members]
     shown = {one.serves for member in members for one in member.periods}
     legend = {style(word): say for word, say in _SERVICE_LABELS.items() if word in shown}
     return LanesBlock(lanes, time_axis(span, zone), "Service to clients", legend)
@@ -83,7 +83,7 @@ def line_chart(
     highest = (float(np.nanmax(values)) for _, _, values in drawn.lines)
     top = max(0.0, threshold or 0.0, *highest) * _HEADROOM or 1.0
     series = [
-        Series(
+        ChartSeries(
             " → ".join(member_name(part, drawn.names) for part in (member, key) if part),
             _runs(drawn.at, values),
         )
@@ -95,18 +95,18 @@ def line_chart(
     return ChartBlock(drawn.chart.title, series, x, y, limit, marked)
 
 
-def _runs(times: Floats, values: Floats) -> list[list[Point]]:
+def _runs(times: Floats, values: Floats) -> list[list[ChartPoint]]:
     """Break a line where nothing was observed.
 
     The slots between two scrapes of a steady cluster are no such break.
     """
-    runs: list[list[Point]] = []
+    runs: list[list[ChartPoint]] = []
     previous, drawn = -inf, -inf
     for at, height in zip(times.tolist(), values.tolist(), strict=True):
         if isfinite(height):
             if not (drawn == previous > -inf or at - drawn <= STEADY_SCRAPE_SECONDS + SLOT):
                 runs.append([])
-            runs[-1].append(Point(at, height))
+            runs[-1].append(ChartPoint(at, height))
             drawn = at
         previous = at
     return runs
