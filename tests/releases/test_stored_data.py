@@ -70,7 +70,7 @@ async def test_every_row_is_read(directory, caplog):
             incidents += await history.archive.incidents(cluster, 0, inf)
             evaluations += [one async for one in history.archive.evaluations(cluster, 0, inf)]
         for key in sql(directory, "SELECT DISTINCT key FROM memory"):
-            values += filter(None, (await history.recall_all(key)).values())
+            values += (one for one in (await history.recall_all(key)).values() if one is not None)
 
     assert all(stored)
     assert (len(events), len(incidents), len(evaluations), len(values)) == stored
