@@ -617,8 +617,8 @@ def test_the_help_of_a_command_has_its_exit_codes(command, capsys):
         (["logs", "/dev/null"], ["aiohttp", "grpc", "asyncio"]),
         (
             ["check", "--endpoints", "127.0.0.1:1"],
-            ["numpy", "apsw", "zstandard", "aiohttp", "cyclopts", "textual",
-             "etcdscope.sinks", "etcdscope.reference", "etcdscope_lab", "email"],
+            ["numpy", "apsw", "zstandard", "aiohttp", "textual",
+             "etcdscope.sinks", "etcdscope.reference", "etcdscope_lab"],
         ),
     ],
 )  # fmt: skip

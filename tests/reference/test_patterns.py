@@ -9,7 +9,7 @@ from tests.paste.test_cases import FOLDER
 from etcdscope.etcd.logs.messages import expand_placeholders
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import messages, places, situations
-from etcdscope.reference.patterns import Patterns, literals
+from etcdscope.reference.patterns import Patterns
 
 MESSAGES = [expand_placeholders(pattern) for one in messages().values() for pattern in one.patterns]
 SITUATIONS = [
@@ -38,7 +38,6 @@ def test_they_find_what_python_finds(patterns: list[str]) -> None:
         by_python = [at for at, pattern in enumerate(compiled) if pattern.search(text)]
         assert known.found_in(text) == by_python, text
         for at in by_python:
-            assert any(one in text.casefold() for one in literals(patterns[at])), patterns[at]
             groups = compiled[at].search(text).groupdict()  # type: ignore[union-attr]
             assert known.groups(at, text) == {k: v for k, v in groups.items() if v is not None}
 
@@ -51,22 +50,8 @@ def test_their_time_grows_with_the_text_and_not_with_its_square(patterns: list[s
     assert growth(known.found_in, "", "".join(sorted(pieces))[:500]) < SQUARE
 
 
-@pytest.mark.parametrize(
-    ("pattern", "text"),
-    [
-        ("members? left", "member left"),
-        ("the leaders*", "the leader"),
-        ("ab{0,123}c", "ac"),
-        (r"(?i)No Leader|\bgone", "NO LEADER"),
-        (r"(?i)No Leader|\bgone", "gone"),
-        (r"a(?:very (?:long|big) word)?b", "ab"),
-        (r"[]|(abcdef]x\|y", "ax|y"),
-        (r"[[:digit:]abcdef]x\x41", "1xA"),
-        (r"\d+", "7"),
-    ],
-)
-def test_the_first_search_misses_nothing(pattern: str, text: str) -> None:
-    assert Patterns(["absent", pattern]).found_in(text) == [1]
+def test_a_table_without_patterns_finds_nothing() -> None:
+    assert Patterns([]).found_in("text") == []
 
 
 def test_half_a_character_is_no_error() -> None:

@@ -138,11 +138,6 @@ def _run_command(words: list[str]) -> int:
 
                 return _complain(f"{error.filename}: {reason_of(error)}.", FAILED)
     try:
-        if words[:1] == ["check"]:
-            from etcdscope.cli.monitor.checking import check_plainly, plain_flags
-
-            if (flags := plain_flags(words[1:], os.environ)) is not None:
-                return check_plainly(flags)
         return _parse(words or ["--help"])
     except Exception as error:
         from etcdscope.cli.errors import complaint, leaves

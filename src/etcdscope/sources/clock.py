@@ -1,11 +1,11 @@
 """Estimates a member's clock offset from the ``Date`` header of its HTTP responses."""
 
 from collections import deque
-from datetime import UTC, datetime
+from datetime import UTC
+from email.utils import parsedate_to_datetime
 
 # The estimate combines one minute of polls. Clocks drift only by milliseconds in that time.
 POLLS_PER_ESTIMATE = 12
-_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
 
 class ClockOffset:
@@ -25,9 +25,10 @@ class ClockOffset:
         Returns None if the date is missing or invalid.
         """
         try:
-            member_time = _unix_seconds(date)
-        except ValueError:
+            moment = parsedate_to_datetime(date)
+        except (ValueError, OverflowError):
             return None
+        member_time = moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
         # At some moment between sent_at and received_at, the member's clock was in [member_time,
         # member_time + 1).
         self._bounds.append((member_time - received_at, member_time + 1.0 - sent_at))
@@ -38,13 +39,3 @@ class ClockOffset:
             self._bounds.clear()
             self._bounds.append((low, high))
         return min(max(low, 0.0), high)
-
-
-def _unix_seconds(date: str) -> float:
-    """Parse ``Sun, 06 Nov 1994 08:49:37 GMT``, the only form that a server may send (RFC 9110).
-
-    ``email.utils`` would take 5 ms to load. Errors: ValueError.
-    """
-    _, day, month, year, time = date.removesuffix(" GMT").split()
-    moment = datetime.fromisoformat(f"{year}-{_MONTHS.index(month) + 1:02}-{day}T{time}")
-    return moment.replace(tzinfo=UTC).timestamp()

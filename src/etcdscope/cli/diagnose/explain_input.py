@@ -1,7 +1,6 @@
 """The arguments and the input of ``explain``: words, files and standard input, as people have them.
 
-It does without cyclopts, which takes longer to import than an answer takes, and which would read a
-message such as "--initial-cluster has …" as a flag.
+It does without cyclopts, which would read a message such as "--initial-cluster has …" as a flag.
 """
 
 import os

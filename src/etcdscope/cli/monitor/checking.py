@@ -1,57 +1,15 @@
-"""The output of ``check``, and a fast path to it for probes and scripts.
+"""The progress and the output of ``check``."""
 
-They give an address and a certificate, and start it again and again. Such a command line is read
-here, since cyclopts takes a quarter of the whole run to load and to read it.
-"""
-
-import os
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from etcdscope.cli.process.logging_setup import open_log
 from etcdscope.cli.terminal.output import Colour, write, write_json
 
 if TYPE_CHECKING:
     from etcdscope.app.checking import Checked
     from etcdscope.app.settings import Settings
     from etcdscope.diagnose.step import State
-
-_PLAIN: Final = ("--endpoints", "--cacert", "--cert", "--key")
-
-
-def plain_flags(arguments: Sequence[str], environ: Mapping[str, str]) -> dict[str, str] | None:
-    """Return the flags by their names in etcdctl; None if cyclopts must read them.
-
-    That is so for any other flag than those, `--json` and `--for 0`, for one that is repeated or
-    lacks its value, and where a password may have to be asked for.
-    """
-    flags, rest = dict[str, str](), list(arguments)
-    while rest:
-        word = rest.pop(0)
-        name, equals, value = word.partition("=")
-        if name in (*_PLAIN, "--for") and not equals and rest:
-            value = rest.pop(0)
-        known = (
-            word == "--json"
-            or (name, value) == ("--for", "0")
-            or (name in _PLAIN and value[:1] not in ("", "-", "["))
-        )
-        if not known or name[2:] in flags:
-            return None
-        flags[name[2:]] = value
-    return None if environ.get("ETCDCTL_USER") else flags
-
-
-def check_plainly(flags: Mapping[str, str]) -> int:
-    """Check the cluster that `plain_flags` and ETCDCTL_* name; return the exit code."""
-    from etcdscope.app.settings import Settings
-    from etcdscope.etcd.settings import access_from
-
-    open_log()
-    access, notices = access_from(flags, os.environ)
-    checked = check_with_progress(Settings(access=access), 0.0 if "for" in flags else None)
-    return print_verdict(checked, notices, json="json" in flags)
 
 
 def check_with_progress(settings: "Settings", observe: float | None) -> "Checked":
