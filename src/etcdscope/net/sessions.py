@@ -11,30 +11,26 @@ PROXY_SCHEMES = ("http", "https", "socks5", "socks5h")
 
 
 def new_session(
-    idle_seconds: float, connect_seconds: float | None = None, proxy: str = ""
+    idle_seconds: float = 15.0,
+    connect_seconds: float | None = None,
+    proxy: str = "",
+    connector: "aiohttp.BaseConnector | None" = None,
 ) -> "aiohttp.ClientSession":
-    """Return a session without cookies and a total timeout; bodies stay compressed."""
+    """Return a session without cookies and a total timeout; bodies stay compressed.
+
+    ``connector``: replaces the one that ``idle_seconds`` and a SOCKS5 proxy would configure.
+    """
     import aiohttp  # noqa: PLC0415
 
-    connector: aiohttp.TCPConnector
-    if _is_socks(proxy):
-        from etcdscope.net.socks import SocksConnector  # noqa: PLC0415
-
-        parts = split_url(proxy)
-        url = f"socks5://{parts.netloc}{'' if parts.port else ':1080'}"
-        # As in Go, the proxy resolves host names with either scheme.
-        connector = SocksConnector.from_url(url, rdns=True, limit=0, keepalive_timeout=idle_seconds)
-    else:
-        connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=idle_seconds)
     return aiohttp.ClientSession(
-        connector=connector,
+        connector=connector or _connector(idle_seconds, proxy),
         proxy=None if _is_socks(proxy) else proxy or None,
         timeout=aiohttp.ClientTimeout(total=None, connect=None, sock_connect=connect_seconds),
         auto_decompress=False,  # it would unpack a zip bomb before it can be measured
         trust_env=False,
         middlewares=(_without_redirect,),
         cookie_jar=aiohttp.DummyCookieJar(),
-        headers={"User-Agent": "etcdscope"},
+        headers={"User-Agent": "etcdscope", "Accept-Encoding": "identity"},
     )
 
 
@@ -57,6 +53,19 @@ def proxy_failure(error: Exception, proxy: str, server: str) -> str:
     return (
         f"cannot reach {server} through the proxy {where}{why}; check the proxy and its settings."
     )
+
+
+def _connector(idle_seconds: float, proxy: str) -> "aiohttp.TCPConnector":
+    import aiohttp  # noqa: PLC0415
+
+    if not _is_socks(proxy):
+        return aiohttp.TCPConnector(limit=0, keepalive_timeout=idle_seconds)
+    from etcdscope.net.socks import SocksConnector  # noqa: PLC0415
+
+    parts = split_url(proxy)
+    url = f"socks5://{parts.netloc}{'' if parts.port else ':1080'}"
+    # As in Go, the proxy resolves host names with either scheme.
+    return SocksConnector.from_url(url, rdns=True, limit=0, keepalive_timeout=idle_seconds)
 
 
 def _is_socks(proxy: str) -> bool:

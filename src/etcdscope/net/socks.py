@@ -1,8 +1,10 @@
 """Connections of aiohttp through a SOCKS5 proxy."""
 
 import asyncio
+import ssl
 from typing import Any
 
+from aiohttp import ClientConnectorSSLError
 from aiohttp.client_proto import ResponseHandler
 from aiohttp_socks import ProxyConnector
 
@@ -19,9 +21,12 @@ class SocksConnector(ProxyConnector):
         plain, protocol = await super()._wrap_create_connection(*args, **kwargs)
         if not context:
             return plain, protocol
-        encrypted = await asyncio.get_running_loop().start_tls(
-            plain, protocol, context, server_hostname=kwargs["server_hostname"]
-        )
+        try:
+            encrypted = await asyncio.get_running_loop().start_tls(
+                plain, protocol, context, server_hostname=kwargs["server_hostname"]
+            )
+        except ssl.SSLError as error:  # as aiohttp reports it without a proxy
+            raise ClientConnectorSSLError(kwargs["req"].connection_key, error) from error
         if encrypted is None:
             raise ConnectionResetError
         protocol.connection_made(encrypted)

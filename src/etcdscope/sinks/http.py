@@ -25,6 +25,7 @@ from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.text.redact import without_secrets
 from etcdscope.net.proxies import proxy_for
+from etcdscope.net.sessions import PROXY_SCHEMES, new_session, proxy_errors
 
 if TYPE_CHECKING:
     import aiohttp
@@ -206,6 +207,7 @@ class Post:
         self.reply = ""
         self.accepted_at: float | None = None
         self._session: aiohttp.ClientSession | None = None
+        self._tls: ssl.SSLContext | None = None
 
     async def send(
         self, body: bytes, headers: Mapping[str, str], now: float, *, secret: str = ""
@@ -220,31 +222,28 @@ class Post:
         request_headers = {"Content-Type": "application/json", **self.receiver.headers, **headers}
         if secrets.authorization:
             request_headers["Authorization"] = secrets.authorization
-        if self._proxy and split_url(self._proxy).scheme not in {"http", "https"}:
+        if self._proxy and split_url(self._proxy).scheme not in PROXY_SCHEMES:
             raise DeliveryError(
-                f"{self.origin} cannot be reached: receivers need an http:// or https:// proxy;"
+                f"{self.origin} cannot be reached: receivers need an HTTP or SOCKS5 proxy;"
                 " correct HTTPS_PROXY and HTTP_PROXY, or add the host to NO_PROXY"
             )
         try:
             if self._session is None:
-                https = self.receiver.url.startswith("https:")
-                self._session = aiohttp.ClientSession(
-                    connector=aiohttp.TCPConnector(ssl=not https or tls_context()),
-                    timeout=aiohttp.ClientTimeout(sock_connect=_CONNECT_SECONDS),
-                )
+                self._tls = tls_context() if self.receiver.url.startswith("https:") else None
+                self._session = new_session(connect_seconds=_CONNECT_SECONDS, proxy=self._proxy)
             async with self._session.request(
                 self._method,
                 self.receiver.url,
                 data=body,
                 headers=request_headers,
-                proxy=self._proxy or None,
+                ssl=self._tls or True,
                 allow_redirects=False,  # another host must not get the credentials
             ) as response:
                 text = "" if response.status < 300 else await _read_body_start(response)
         except aiohttp.ClientSSLError as error:
             await self.close()  # the next request loads the CA certificates again
             raise DeliveryError(secrets.redact(f"{self.origin}: TLS failed: {error}")) from None
-        except (aiohttp.ClientError, OSError, ValueError) as error:
+        except (aiohttp.ClientError, OSError, ValueError, *proxy_errors(self._proxy)) as error:
             # str() of a ClientResponseError contains the whole URL, its message does not.
             reason = _truncate(secrets.redact(getattr(error, "message", str(error))))
             via = f" through the proxy {Receiver(self._proxy).origin}" if self._proxy else ""

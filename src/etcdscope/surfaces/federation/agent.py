@@ -15,6 +15,7 @@ from yarl import URL
 from etcdscope.etcd.failures import to_etcd_error
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import size
+from etcdscope.net.sessions import new_session
 from etcdscope.surfaces.federation.parsing import MeteredConnector
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.generated_token import CHALLENGE_HEADER, find_token
@@ -161,6 +162,7 @@ class RemoteAgent:
             data=body or None,
             headers=sent,
             allow_redirects=False,
+            read_bufsize=READ_BYTES,
             ssl=aiohttp.Fingerprint(pinned) if (pinned := self.address.fingerprint) else True,
             server_hostname=self.address.server_name or None,
         )
@@ -205,16 +207,10 @@ class RemoteAgent:
     def _opened(self) -> aiohttp.ClientSession:
         if self._session is None:
             socket = self.address.socket
-            self._session = aiohttp.ClientSession(
-                connector=aiohttp.UnixConnector(socket, limit=0)
-                if socket
-                else MeteredConnector(MOST_SHARE),
-                cookie_jar=aiohttp.DummyCookieJar(),
-                timeout=aiohttp.ClientTimeout(total=None, sock_connect=SILENT_SECONDS),
-                auto_decompress=False,
-                read_bufsize=READ_BYTES,
-                headers={"User-Agent": "etcdscope", "Accept-Encoding": "identity"},
+            connector = (
+                aiohttp.UnixConnector(socket, limit=0) if socket else MeteredConnector(MOST_SHARE)
             )
+            self._session = new_session(connect_seconds=SILENT_SECONDS, connector=connector)
         return self._session
 
     async def _soon(self, work: Awaitable[T]) -> T:
