@@ -48,6 +48,9 @@ class Wire(asyncio.Transport):
     def get_write_buffer_size(self) -> int:
         return len(self.written)
 
+    def is_closing(self) -> bool:
+        return False
+
     def abort(self) -> None:
         pass
 

@@ -216,7 +216,7 @@ class Http2Connection(asyncio.Protocol):
     def flush(self) -> None:
         """Write all queued frames with one system call."""
         outgoing, self._outgoing = self._outgoing, bytearray()
-        if outgoing and self.error is None:
+        if outgoing and self.error is None and not self.transport.is_closing():
             self.transport.write(outgoing)
             if self._budget and self.transport.get_write_buffer_size() > _MOST_UNSENT:
                 self.close(FragmentedAnswerError())

@@ -1,10 +1,11 @@
 """One HTTP/1.1 connection. httptools parses its answers, and each answer has a budget."""
 
 import asyncio
+import math
 import ssl
 import time
+import traceback
 from collections.abc import Callable
-from functools import partial
 from typing import Final, TypeVar, cast
 
 import httptools
@@ -12,7 +13,6 @@ from msgspec import Struct, field
 
 from etcdscope.model.text.addresses import is_address
 from etcdscope.net.endpoint import Endpoint
-from etcdscope.net.tls_layer import TlsLayer
 
 Speaker = TypeVar("Speaker", bound=asyncio.Protocol)
 
@@ -25,6 +25,8 @@ FREE_PIECES: Final = 1_000
 BYTES_A_PIECE: Final = 100
 # Seconds until the next address of a host name is tried too (RFC 8305).
 _NEXT_ADDRESS: Final = 0.25
+# Seconds to wait for a close_notify, which a frozen member never sends. asyncio rejects 0.
+_NO_WAIT: Final = 1e-6
 
 
 class LongAnswerError(Exception):
@@ -164,24 +166,22 @@ class HttpConnection(asyncio.Protocol):
 async def dial(
     speaker: Callable[[], Speaker], server: Endpoint, context: ssl.SSLContext | None
 ) -> Speaker:
-    """Connect to the first address of the server that accepts. Errors: OSError."""
-    delay = None if is_address(server.host) else _NEXT_ADDRESS
-    connect = partial(
-        asyncio.get_running_loop().create_connection,
-        host=server.host,
-        port=server.port,
-        happy_eyeballs_delay=delay,
-    )
-    connection = speaker()
-    if context is None:
-        await connect(lambda: connection)
-        return connection
-    transport, layer = await connect(lambda: TlsLayer(connection, context, server.host))
+    """Connect to the first address of the server that accepts. Errors: OSError.
+
+    It has no timeout. asyncio's own for the handshake would look like a closed connection.
+    """
     try:
-        error = await layer.established
-    except asyncio.CancelledError:
-        transport.abort()
+        _, connection = await asyncio.get_running_loop().create_connection(
+            speaker,
+            server.host,
+            server.port,
+            happy_eyeballs_delay=None if is_address(server.host) else _NEXT_ADDRESS,
+            ssl=context,
+            ssl_handshake_timeout=math.inf if context else None,
+            ssl_shutdown_timeout=_NO_WAIT if context else None,
+        )
+    except OSError as error:
+        # asyncio's frames refer to the error, and that cycle would keep the whole TLS session.
+        traceback.clear_frames(error.__traceback__)
         raise
-    if error:
-        raise error
     return connection

@@ -1,8 +1,8 @@
 """Garbage collection that costs a calm agent nothing, and bounds the memory of a troubled one.
 
 The windows of many clusters are large, always young, and hold no cycles: a collection stops the
-agent for 2 ms a cluster, and in calm finds nothing. But a TLS connection that fails leaves a cycle
-of few objects with a buffer of 256 KiB: 160 MB within two minutes of an outage.
+agent for 2 ms a cluster, and in calm finds nothing. But a TLS connection that fails can leave a
+cycle of few objects with large buffers, and an outage brings many of them.
 """
 
 import asyncio

@@ -6,6 +6,7 @@ import resource
 import signal
 import sys
 import threading
+from asyncio.sslproto import SSLProtocol
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
@@ -16,6 +17,8 @@ TERMINATED, HUNG_UP = 143, 129
 STARTED = 2.0  # seconds after which all is imported; a `check` is over by then
 # After each system call the loop waits so long for a busy thread, such as the history's; else 5 ms.
 SWITCH = 0.0003
+# asyncio's read buffer for each TLS connection. Its 256 KiB would be most of a cluster's memory.
+TLS_BUFFER_BYTES = 16 << 10
 
 
 def run(
@@ -31,6 +34,7 @@ def run(
     """
     exit_code: int | None = None
     sys.setswitchinterval(SWITCH)
+    SSLProtocol.max_size = TLS_BUFFER_BYTES
 
     async def until_signalled() -> Result:
         def stop(code: int) -> None:
