@@ -617,7 +617,7 @@ def test_the_help_of_a_command_has_its_exit_codes(command, capsys):
         (["logs", "/dev/null"], ["aiohttp", "grpc", "asyncio"]),
         (
             ["check", "--endpoints", "127.0.0.1:1"],
-            ["numpy", "apsw", "zstandard", "aiohttp", "textual",
+            ["numpy", "apsw", "etcdscope.inputs.zstd", "aiohttp", "textual",
              "etcdscope.sinks", "etcdscope.reference", "etcdscope_lab"],
         ),
     ],
