@@ -13,7 +13,7 @@ PYTHON ?=
 VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
-NODE_MODULES := tools/javascript/node_modules
+NODE_MODULES := scripts/javascript/node_modules
 # The programs that the tests run; etcdscope_lab.programs finds or downloads them, and prints their versions.
 QUICK_PROGRAMS := etcd@3.5 etcdctl@3.5
 PROGRAMS := $(QUICK_PROGRAMS) etcd@3.4 etcdctl@3.4 prometheus promtool victoria-metrics alertmanager kubectl
@@ -99,18 +99,18 @@ check: lint ## format, lint, types, import rules, unit tests; no network
 
 .PHONY: check-js
 check-js: build/javascript/api.d.ts ## lint and types of the web UI's JavaScript; needs Node.js 18.18 or later, and npm
-	node --test-reporter=spec tools/javascript/checks.test.js
+	node --test-reporter=spec scripts/javascript/checks.test.js
 
 build/javascript/api.d.ts: schemas/openapi.json $(NODE_MODULES)/.package-lock.json
 	$(NODE_MODULES)/.bin/openapi-typescript $< --output $@ \
 	  --root-types --root-types-no-schema-prefix --default-non-nullable=false
 
-$(NODE_MODULES)/.package-lock.json: tools/javascript/package-lock.json
+$(NODE_MODULES)/.package-lock.json: scripts/javascript/package-lock.json
 	@if ! command -v npm >/dev/null; then
 	  echo "This check needs Node.js and npm: install them (Debian: apt-get install nodejs npm) and run make again." >&2
 	  exit 1
 	fi
-	npm ci --prefix tools/javascript
+	npm ci --prefix scripts/javascript
 
 # Runs a command beside the rest of the recipe.
 # However the recipe ends, it waits for the command, prints its output, and fails if that does.
@@ -233,24 +233,24 @@ docs: reference site ## generate the reference docs, the completion scripts and 
 
 .PHONY: site
 site: $(VENV)/dev ## build the manual's site into build/site/html; fails on a broken link
-	$(BIN)/python -m tools.site $(SITE_URL)
+	$(BIN)/python -m scripts.site $(SITE_URL)
 
 .PHONY: reference
 reference: $(VENV)/dev ## generate the reference docs and the dashboards
-	$(BIN)/python tools/detectors_page.py
-	$(BIN)/python -m tools.rules_page
-	$(BIN)/python -m tools.scheduling_page
-	$(BIN)/python -m tools.platforms_page
-	$(BIN)/python -m tools.commands_page
-	$(BIN)/python -m tools.completion_scripts
-	$(BIN)/python -m tools.api_page
-	$(BIN)/python -m tools.configuration_page
-	$(BIN)/python -m tools.dashboards
+	$(BIN)/python scripts/detectors_page.py
+	$(BIN)/python -m scripts.rules_page
+	$(BIN)/python -m scripts.scheduling_page
+	$(BIN)/python -m scripts.platforms_page
+	$(BIN)/python -m scripts.commands_page
+	$(BIN)/python -m scripts.completion_scripts
+	$(BIN)/python -m scripts.api_page
+	$(BIN)/python -m scripts.configuration_page
+	$(BIN)/python -m scripts.dashboards
 
 .PHONY: dashboards
 dashboards: $(VENV)/dev ## check the dashboards against Grafana's published schema; needs npm
 	npm install --silent --ignore-scripts --prefix build/grafana @grafana/schema@13.2.3 typescript@5.9.3
-	$(BIN)/python -m tools.grafana.typed > build/grafana/boards.ts
+	$(BIN)/python -m scripts.grafana.typed > build/grafana/boards.ts
 	build/grafana/node_modules/.bin/tsc --noEmit --strict --skipLibCheck --module preserve --target es2022 build/grafana/boards.ts
 
 .PHONY: bench-detect
@@ -304,12 +304,12 @@ build/fuzz-tools: requirements/runtime.txt requirements/fuzz.txt | $(VENV)/made-
 
 .PHONY: tour-picture
 tour-picture: $(VENV)/dev build/picture-tools ## docs/tour.webp: the web UI during a real tour (as root)
-	$(BIN)/python -m tools.tour_frames kill slow quorum
-	build/picture-tools/bin/python tools/tour_picture.py build/tour docs/tour.webp
+	$(BIN)/python -m scripts.tour_frames kill slow quorum
+	build/picture-tools/bin/python scripts/tour_picture.py build/tour docs/tour.webp
 
 .PHONY: pictures
 pictures: $(VENV)/dev browser ## docs/pictures: the fleet, an incident, top and a bench report (as root; needs tmux)
-	$(BIN)/python -m tools.pictures
+	$(BIN)/python -m scripts.pictures
 
 build/picture-tools: requirements/picture.txt
 	rm -rf $@

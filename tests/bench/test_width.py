@@ -11,7 +11,7 @@ from bench.width.cases import CASES, NOT_TIMED, REPLAY, Command, Request
 from bench.width.groups import GROUPS
 from bench.width.measuring import Usage
 from bench.width.report import THIS, Row, label, replay_speeds, results
-from tools.commands_page import commands
+from scripts.commands_page import commands
 
 OPENAPI = Path(__file__).parents[2] / "schemas" / "openapi.json"
 ALL = [case for cases in CASES.values() for case in cases]

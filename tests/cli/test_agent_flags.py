@@ -3,9 +3,9 @@
 import json
 
 import pytest
+from scripts.commands_page import commands
 from tests.e2e.commands import run
 from tests.surfaces.watching import watched
-from tools.commands_page import commands
 
 from etcdscope.cli import main
 from etcdscope.cli.flags.agent_client import DEFAULT_AGENT, AgentFlags

@@ -2,8 +2,8 @@ import json
 import re
 
 import pytest
+from scripts.configuration_page import PAGE
 from tests.sinks.services import ROUTING_KEY
-from tools.configuration_page import PAGE
 
 from etcdscope.cli.setup.config_routes import routes
 from etcdscope.inputs.errors import SettingsError

@@ -3,7 +3,7 @@ import tomllib
 
 import pytest
 from jsonschema import Draft7Validator
-from tools.configuration_page import PAGE, SCHEMA, page, schema
+from scripts.configuration_page import PAGE, SCHEMA, page, schema
 
 from etcdscope.cli.setup.config import check
 from etcdscope.cli.setup.config_schema import config_schema
@@ -12,7 +12,7 @@ from etcdscope.cli.setup.config_schema import config_schema
 def test_the_page_and_the_schema_are_current():
     current = (PAGE.read_text(encoding="utf-8"), SCHEMA.read_text()) == (page(), schema())
 
-    assert current, "run python -m tools.configuration_page"
+    assert current, "run python -m scripts.configuration_page"
 
 
 @pytest.mark.parametrize("name", ["configuration.md", "fleet.md", "routing.md", "receivers.md"])

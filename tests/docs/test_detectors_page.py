@@ -1,6 +1,6 @@
 """docs/detectors.md matches the detectors."""
 
-from tools.detectors_page import CHAPTERS, PAGE, page, released
+from scripts.detectors_page import CHAPTERS, PAGE, page, released
 
 from etcdscope.detect.catalog import DETECTORS
 

@@ -7,7 +7,7 @@ from itertools import takewhile
 from pathlib import Path
 
 import pytest
-from tools import commands_page
+from scripts import commands_page
 
 from etcdscope.cli.commands import app, extend
 

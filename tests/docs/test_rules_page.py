@@ -1,7 +1,7 @@
 """The table of the lifecycle's rules follows from the rules."""
 
 import pytest
-from tools.rules_page import LISTS, PAGE, decisions, page
+from scripts.rules_page import LISTS, PAGE, decisions, page
 
 
 def test_the_page_is_current():

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from tools.site.contents import read_contents
-from tools.site.github_markdown import anchors, parse
+from scripts.site.contents import read_contents
+from scripts.site.github_markdown import anchors, parse
 
 ROOT = Path(__file__).parents[2]
 INDEX = """\

@@ -76,7 +76,7 @@ def clone(tmp_path_factory, monkeypatch):
     """A directory with what the tutorial uses of a clone, and with labs of its own."""
     folder = tmp_path_factory.mktemp("clone")  # a short path, for the lab's socket
     (folder / ".venv").symlink_to(sys.prefix)
-    (folder / "tools").symlink_to(ROOT / "tools")
+    (folder / "scripts").symlink_to(ROOT / "scripts")
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(folder))
     yield folder
     for name in remote.running():
@@ -99,7 +99,7 @@ async def test_the_tutorial_leads_from_a_page_to_a_post_mortem(clone, unused_tcp
         checked = await first.run("etcdscope check", codes=(0, 1))
         assert "tolerates 1 more failure" in checked.lower()
 
-        pager.type("python3 tools/pager.py")
+        pager.type("python3 scripts/pager.py")
         await wait_for(pager.output, "Waiting for messages")
         await first.run("etcdscope serve")
         await wait_for(work / "agent.log", "(?i)healthy")

@@ -123,7 +123,7 @@ def test_every_command_is_offered(script: Path) -> None:
 
 def test_the_packaged_scripts_are_up_to_date() -> None:
     done = subprocess.run(
-        [sys.executable, "-m", "tools.completion_scripts", "--check"],
+        [sys.executable, "-m", "scripts.completion_scripts", "--check"],
         capture_output=True,
         text=True,
         check=False,

@@ -1,4 +1,4 @@
-from tools.compile_proto import COMPILED, compiled
+from scripts.compile_proto import COMPILED, compiled
 
 from etcdscope.etcd.proto import message, method
 

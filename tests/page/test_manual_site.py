@@ -8,10 +8,10 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 from aiohttp.test_utils import TestServer
+from scripts.site.build import ROOT, BrokenSite, build
+from scripts.site.contents import read_contents
+from scripts.site.github_markdown import anchors
 from tests.page.conftest import PHONE
-from tools.site.build import ROOT, BrokenSite, build
-from tools.site.contents import read_contents
-from tools.site.github_markdown import anchors
 
 from etcdscope.detect.catalog import DETECTORS
 

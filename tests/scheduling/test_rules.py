@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tools.scheduling_page import INTERVALS, PACKAGE, PAGE, package_docstring, page
+from scripts.scheduling_page import INTERVALS, PACKAGE, PAGE, package_docstring, page
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.records import replace

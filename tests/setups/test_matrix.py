@@ -4,8 +4,8 @@ from dataclasses import astuple
 from itertools import combinations, product
 
 import pytest
+from scripts.platforms_page import PAGE, page
 from tests.setups.matrix import DIMENSIONS, SETUPS
-from tools.platforms_page import PAGE, page
 
 
 @pytest.mark.parametrize(("a", "b"), list(combinations(range(len(DIMENSIONS)), 2)))

@@ -4,7 +4,7 @@ import json
 
 import pytest
 import yaml
-from tools.dashboards import FOLDER, written
+from scripts.dashboards import FOLDER, written
 
 from etcdscope.cli import main
 from etcdscope.detect.catalog import DETECTORS

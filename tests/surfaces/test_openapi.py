@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tools import api_page
+from scripts import api_page
 
 from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.events import Hub
@@ -66,7 +66,7 @@ def test_the_manual_is_current_and_has_every_route() -> None:
     headings = re.findall(r"^### `(\w+) (\S+)`$", api_page.page(), re.MULTILINE)
     routes = {(method, path) for path, methods in made()["paths"].items() for method in methods}
 
-    assert api_page.PAGE.read_text() == api_page.page(), "stale: python -m tools.api_page"
+    assert api_page.PAGE.read_text() == api_page.page(), "stale: python -m scripts.api_page"
     assert {(method.lower(), f"/api/v1{path}") for method, path in headings} == routes
 
 

@@ -1,7 +1,7 @@
 """The scripts that complete commands, flags and paths in a shell.
 
 Generating one imports and inspects every command, which takes seconds. So the package contains
-them, with and without the lab's commands; `python -m tools.completion_scripts` writes that file.
+them, with and without the lab's commands; `python -m scripts.completion_scripts` writes that file.
 
 cyclopts completes files only for values of the type Path. Many of ours are text, because they may
 also be a URL or NAME=PATH. So a value without any other match is completed as a file. fish does

@@ -1,7 +1,7 @@
 """etcd's messages and methods, from descriptors.binpb.
 
 They are in a private pool, so that another etcd client may run in the same process, and no
-generated code must match the installed protobuf. `tools/compile_proto.py` creates the file.
+generated code must match the installed protobuf. `scripts/compile_proto.py` creates the file.
 """
 
 import functools

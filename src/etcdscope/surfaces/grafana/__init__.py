@@ -1,4 +1,4 @@
-"""Dashboards for Grafana; `tools/dashboards.py` writes the JSON files beside this one."""
+"""Dashboards for Grafana; `scripts/dashboards.py` writes the JSON files beside this one."""
 
 import json
 from collections.abc import Sequence

@@ -17,7 +17,7 @@ from pygments.formatters import HtmlFormatter
 from pygments.lexers import get_lexer_by_name
 from pygments.util import ClassNotFound
 
-from tools.site.github_markdown import parse, parser
+from scripts.site.github_markdown import parse, parser
 
 BEFORE_ALL_OTHERS = 100
 

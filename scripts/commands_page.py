@@ -1,4 +1,4 @@
-"""Generates docs/commands.md from the command line's definitions: python -m tools.commands_page"""
+"""Generates docs/commands.md from the command line's definitions: python -m scripts.commands_page"""
 
 import inspect
 from collections import Counter, defaultdict
@@ -10,7 +10,7 @@ from cyclopts import App, Argument
 
 from etcdscope.cli.commands import OF_THE_LAB, app, use_docstring
 from etcdscope.cli.examples import examples_of
-from tools.site.github_markdown import slug
+from scripts.site.github_markdown import slug
 
 PAGE = Path(__file__).parents[1] / "docs" / "commands.md"
 HEAD = """\

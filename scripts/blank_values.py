@@ -1,4 +1,4 @@
-"""Blanks a snapshot: python tools/blank_values.py SNAPSHOT OUT.zst
+"""Blanks a snapshot: python scripts/blank_values.py SNAPSHOT OUT.zst
 
 Every key, revision, size and page stays where it is; of values only the first bytes stay, which say
 how they are stored. What no page names any more is zeroed, and the checksum made anew. So a

@@ -1,4 +1,4 @@
-"""Generates the completion scripts that the package contains: python -m tools.completion_scripts
+"""Generates the completion scripts that the package contains: python -m scripts.completion_scripts
 
 With --check, it writes nothing, and fails if they are out of date.
 """
@@ -31,7 +31,7 @@ def main() -> None:
     if PACKAGED.exists() and scripts == packaged_scripts():
         return
     if "--check" in sys.argv:
-        sys.exit(f"{PACKAGED.name} is out of date: run python -m tools.completion_scripts")
+        sys.exit(f"{PACKAGED.name} is out of date: run python -m scripts.completion_scripts")
     PACKAGED.write_bytes(zstd.compress(json.dumps(scripts).encode(), level=19))
 
 

@@ -1,6 +1,6 @@
 """Stands in for a Slack channel in docs/tutorial.md: prints the messages that it receives.
 
-python tools/pager.py 2391
+python scripts/pager.py 2391
 """
 
 import argparse

@@ -21,7 +21,7 @@ from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.surfaces.rules.members import MemberQueries, without_replicas
-from tools.grafana.panels import (
+from scripts.grafana.panels import (
     CLUSTER,
     GREEN,
     IDS,

@@ -1,4 +1,4 @@
-"""Generates docs/api.md from its template and the OpenAPI document: python -m tools.api_page"""
+"""Generates docs/api.md from its template and the OpenAPI document: python -m scripts.api_page"""
 
 import json
 from collections.abc import Iterator, Mapping

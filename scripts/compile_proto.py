@@ -1,6 +1,6 @@
 """Compile etcd's interface (src/etcdscope/etcd/proto/*.proto) into the file that we load.
 
-`python tools/compile_proto.py` writes it; with `--check` it only tells whether it is up to date.
+`python scripts/compile_proto.py` writes it; with `--check` it only tells whether it is up to date.
 """
 
 import sys
@@ -29,4 +29,4 @@ if __name__ == "__main__":
     if "--check" not in sys.argv[1:]:
         COMPILED.write_bytes(fresh)
     elif COMPILED.read_bytes() != fresh:
-        sys.exit(f"{COMPILED} is out of date: run python tools/compile_proto.py")
+        sys.exit(f"{COMPILED} is out of date: run python scripts/compile_proto.py")

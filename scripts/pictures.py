@@ -1,6 +1,6 @@
 """Takes the pictures in docs/pictures/ from real lab clusters with real faults.
 
-    python -m tools.pictures [agent] [incident] [bench]
+    python -m scripts.pictures [agent] [incident] [bench]
 
 Needs Chromium and tmux, and the permission to trace etcd's processes, which root has.
 """
@@ -23,7 +23,7 @@ from tests.e2e.agents import Agent, configured
 from tests.e2e.commands import PROGRAM, run
 
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
-from tools.browser import open_browser
+from scripts.browser import open_browser
 
 OUT = Path(__file__).parents[1] / "docs" / "pictures"
 WIDTH_PIXELS = 1200
@@ -48,7 +48,7 @@ async def main(parts: Sequence[str]) -> None:
     """Take the pictures of these parts, or of all."""
     known = {"agent": picture_agent, "incident": picture_incident, "bench": picture_bench}
     if not set(parts) <= set(known):
-        sys.exit("usage: python -m tools.pictures [agent] [incident] [bench]")
+        sys.exit("usage: python -m scripts.pictures [agent] [incident] [bench]")
     OUT.mkdir(exist_ok=True)
     async with open_browser() as browser:
         page = await browser.new_page(reduced_motion="reduce")

@@ -1,6 +1,6 @@
 """Renders the first screen and the first chat message of twenty common incidents.
 
-    python -m tools.first_screens DIRECTORY [--resolved] [CAUSE ...]
+    python -m scripts.first_screens DIRECTORY [--resolved] [CAUSE ...]
 
 The files in DIRECTORY have numbers for names, so that a reader can be asked what is broken, since
 when, why, and what to do. The answers are beside it, in DIRECTORY.key.json. Needs Chromium.
@@ -21,7 +21,7 @@ from tests.virtual_time import T0
 from etcdscope.model.public.reshaping import moment
 from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.surfaces.view.handle import ONLY
-from tools.browser import open_browser
+from scripts.browser import open_browser
 
 LAPTOP, PHONE = (1440, 900), (390, 844)
 # By name: the size of the screen, and whether it is dark.

@@ -1,4 +1,4 @@
-"""Writes the dashboards that `etcdscope dashboard` prints: python -m tools.dashboards
+"""Writes the dashboards that `etcdscope dashboard` prints: python -m scripts.dashboards
 
 A test fails if they are stale. Grafana's own SDK builds them, so that they fit its schema.
 """
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
 
-from tools.grafana.boards import BOARDS
+from scripts.grafana.boards import BOARDS
 
 FOLDER = Path(__file__).parent.parent / "src/etcdscope/surfaces/grafana"
 

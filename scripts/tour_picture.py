@@ -1,6 +1,6 @@
 """Makes one animated picture from the frames of `tour_frames.py`; needs Pillow, nothing of ours.
 
-python tools/tour_picture.py build/tour docs/tour.webp
+python scripts/tour_picture.py build/tour docs/tour.webp
 """
 
 import json

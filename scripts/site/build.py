@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from tools.site.contents import HOME, INDEX, Contents
+from scripts.site.contents import HOME, INDEX, Contents
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]

@@ -1,9 +1,9 @@
-"""Builds the manual's site into build/site/html: python -m tools.site [URL]"""
+"""Builds the manual's site into build/site/html: python -m scripts.site [URL]"""
 
 import sys
 
-from tools.site.build import ROOT, BrokenSite, build
-from tools.site.contents import read_contents
+from scripts.site.build import ROOT, BrokenSite, build
+from scripts.site.contents import read_contents
 
 try:
     site = build(read_contents(ROOT), ROOT / "build/site", *sys.argv[1:2]).relative_to(ROOT)

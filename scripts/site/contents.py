@@ -8,7 +8,7 @@ from urllib.parse import unquote, urlsplit
 
 from markdown_it.token import Token
 
-from tools.site.github_markdown import addresses, anchors, parse, plain_text
+from scripts.site.github_markdown import addresses, anchors, parse, plain_text
 
 HOME = "README.md"
 INDEX = "docs/README.md"

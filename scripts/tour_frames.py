@@ -1,6 +1,6 @@
 """Takes pictures of the real page during a real tour: build/tour/*.png and when each was taken.
 
-    python -m tools.tour_frames kill slow quorum
+    python -m scripts.tour_frames kill slow quorum
 
 `make tour-picture` does this, and makes the animated picture of README.md from it. Needs
 Chromium, and root for faults of disk and network.
@@ -18,7 +18,7 @@ from playwright.async_api import Browser, Page
 
 from etcdscope_lab.demo import Demo, demo
 from etcdscope_lab.tour import STOPS, StopResult, TourTiming
-from tools.browser import open_browser
+from scripts.browser import open_browser
 
 OUT = Path(__file__).parents[1] / "build" / "tour"
 SIZE = {"width": 1280, "height": 860}

@@ -27,7 +27,7 @@ theme:
       toggle: { icon: lucide/moon, name: Follow the system's mode }
 
 markdown_extensions:
-  - tools.site.extension:GitHubMarkdown
+  - scripts.site.extension:GitHubMarkdown
   - attr_list # takes the anchors from our extension
   - toc:
       permalink: true
