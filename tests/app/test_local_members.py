@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from etcdscope.app.local_members import with_config_file
-from etcdscope.model.commands.upgrade import StartOptions
+from etcdscope.model.values.start import StartOptions
 from etcdscope.sources.procfs.files import READ_BYTES, Files
 
 NAMED = StartOptions({"config-file": "/etc/etcd.yml"})

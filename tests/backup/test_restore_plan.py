@@ -15,10 +15,11 @@ from etcdscope.backup.results import BackupError, no_progress
 from etcdscope.cli import main
 from etcdscope.diagnose.restored import restore_checks
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.commands.restore import ChosenSnapshot, RestoreRequest
+from etcdscope.model.commands.restore import RestoreRequest
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.reference import places
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.runbooks.connection import UsedConnection
 from etcdscope.runbooks.restore import has_own_backups
 from etcdscope.runbooks.restore_backup import restore_plan

@@ -15,7 +15,7 @@ from etcdscope.etcd.bolt.spooled import SpooledSnapshot
 from etcdscope.etcd.proto import message
 from etcdscope.model.commands.change_wording import change_headline, period_headline
 from etcdscope.model.commands.changes import ChangeQuery
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.sources.registry.changes import counts, deletions
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes

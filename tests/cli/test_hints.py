@@ -1,8 +1,8 @@
 """A command that a message recommends reaches the same cluster."""
 
-from etcdscope.app.connection import with_connection
 from etcdscope.cli import main
 from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.operations.connection_flags import with_connection
 from etcdscope.runbooks.connection import UsedConnection
 
 

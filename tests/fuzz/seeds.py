@@ -16,12 +16,13 @@ from tests.etcd.bolt.written import Put, Written, history
 from tests.fuzz.targets import NOW, TARGETS
 from tests.store.evaluations import Cluster
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.etcd.proto import Message, message
 from etcdscope.inputs import zstd
 from etcdscope.model.signal import SERVER_ID, SERVER_VERSION, UP
 from etcdscope.net.http2 import frame, header_block
 from etcdscope.store.codec import encode
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.clusters import Federation
 from etcdscope.surfaces.web.events import encode_event
 

@@ -19,6 +19,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.fuzz.repaired import database, recording, wal
 from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.app.saved_logs import add_files
 from etcdscope.cli.configuration import file as configuration
 from etcdscope.detect.catalog import DETECTORS
@@ -82,13 +83,7 @@ from etcdscope.store.recording import Recording, RecordingError
 from etcdscope.surfaces.explain import explain
 from etcdscope.surfaces.explain.answers import answer_text
 from etcdscope.surfaces.explain.rendering import page
-from etcdscope.surfaces.federation.agent import (
-    CLUSTERS,
-    MALFORMED,
-    AgentAddress,
-    RemoteAgent,
-    parsed,
-)
+from etcdscope.surfaces.federation.agent import CLUSTERS, MALFORMED, RemoteAgent, parsed
 from etcdscope.surfaces.federation.clusters import Federation
 from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.logs.digest import LogDigest

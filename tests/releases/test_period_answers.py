@@ -9,7 +9,8 @@ import pytest
 from etcdscope.app.report_text import report_text
 from etcdscope.model.commands.report import ReportRequest
 from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.history import incidents_of, stored_clusters
+from etcdscope.store.stored_clusters import stored_clusters
+from etcdscope.surfaces.report.history import incidents_of
 
 
 async def answer_about_the_outage(release):

@@ -10,8 +10,9 @@ from etcdscope.diagnose.step import State
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.store.archive import Archive
 from etcdscope.store.history import History
+from etcdscope.store.stored_clusters import stored_clusters
 from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.history import incidents_of, read_history, stored_clusters
+from etcdscope.surfaces.report.history import incidents_of, read_history
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.server import serving
 

@@ -5,8 +5,8 @@ from contextlib import ExitStack, contextmanager
 
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.scheduling.evaluation_queue import Urgency
-from etcdscope.scheduling.process_budget import SLOT_SECONDS, Demand, ProcessBudget
+from etcdscope.scheduling.process_budget import SLOT_SECONDS, ProcessBudget
+from etcdscope.scheduling.urgency import Demand, Urgency
 
 
 @contextmanager

@@ -15,10 +15,9 @@ from etcdscope.scheduling.depth import Arrival, depth_of
 from etcdscope.scheduling.evaluations import Waiting, next_evaluation
 from etcdscope.scheduling.overload import Overload
 from etcdscope.scheduling.polls import FULL_RULES, SPARING_RULES, LastPoll, next_poll
-from etcdscope.scheduling.process_budget import Demand
 from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE
 from etcdscope.scheduling.state import ClusterPace, ClusterSchedule, MemberEvent, MemberPace
-from etcdscope.scheduling.urgency import demand_of
+from etcdscope.scheduling.urgency import Demand, demand_of
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 
 # A cluster of a fleet. Whatever happens to m1 begins at second 101.

@@ -17,16 +17,17 @@ from tests.virtual_time import T0
 
 from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
-from etcdscope.app.storage import UNKNOWN
 from etcdscope.app.watching import open_engine
 from etcdscope.diagnose.step import State
 from etcdscope.etcd.settings import Access
 from etcdscope.model.episode import NO_WAITS
 from etcdscope.model.incident import Event, Verdict
 from etcdscope.monitoring.engine import Engine
-from etcdscope.scheduling.process_budget import Demand, ProcessBudget
+from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.scheduling.urgency import Demand
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.notification import Notification
+from etcdscope.store.stored_clusters import UNKNOWN
 
 # The name of the simulated cluster in a fleet.
 NAME = "simulated"

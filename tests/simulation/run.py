@@ -29,7 +29,6 @@ from etcdscope.store.archive import Archive
 from etcdscope.store.recording import open_recording
 from etcdscope.surfaces.view import time_travel
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.incident_history import IncidentHistory
 
 MEMORY = Path("/dev/shm")
 # At so many moments, the stored past is compared with what was shown live.
@@ -161,7 +160,7 @@ async def _look_back(run: Run, agent: Agent) -> None:
         handle = ClusterHandle("", lambda: empty, archive=archive, stored_as=lambda: names)
         for _ in range(LOOKBACKS):
             at = round(dice.uniform(0.0, run.scenario.end), 1)
-            incidents = await time_travel.incidents_at(IncidentHistory(handle), T0 + at)
+            incidents = await time_travel.incidents_at(handle.new_incident_history(), T0 + at)
             interval = agent.state.window.interval
             if recorded := await time_travel.recorded_before(archive, names, T0 + at, interval):
                 state = time_travel.rebuilt(agent.state, recorded, incidents)

@@ -9,8 +9,8 @@ from tests.simulation.scenario import parse
 
 from etcdscope.model.cluster_setup import setup_changes
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import stored_clusters
 from etcdscope.surfaces.report.costs import greatest_costs
-from etcdscope.surfaces.report.history import stored_clusters
 from etcdscope.surfaces.report.service_history import read_service
 
 SCENARIOS = Path(__file__).parents[1] / "scenarios"

@@ -18,8 +18,9 @@ from etcdscope.model.title import Clause, Title
 from etcdscope.sinks import wording
 from etcdscope.sinks.notification import Delay
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import stored_clusters
 from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.history import read_history, stored_clusters
+from etcdscope.surfaces.report.history import read_history
 
 pytestmark = pytest.mark.replay
 OUTAGE, STALL = "only-apiserver-loses-its-member", "stall-ends-the-controllers"

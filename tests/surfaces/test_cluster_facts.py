@@ -20,10 +20,11 @@ from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.kubernetes import BackupSnapshot
 from etcdscope.store.history import History
+from etcdscope.store.stored_clusters import StoredCluster
 from etcdscope.surfaces import brief, text
 from etcdscope.surfaces.document.markdown import markdown
 from etcdscope.surfaces.fleet_lines import check_line, fleet_text
-from etcdscope.surfaces.report.history import StoredCluster, read_history, with_trends
+from etcdscope.surfaces.report.history import read_history, with_trends
 from etcdscope.surfaces.report.objects import report_object
 from etcdscope.surfaces.report.period import period_report
 from etcdscope.surfaces.tui import cluster, fleet

@@ -14,7 +14,6 @@ from etcdscope.store.recording import open_recording
 from etcdscope.surfaces.view import course
 from etcdscope.surfaces.view.chart_data import draw_history
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.incident_history import IncidentHistory
 
 RECORDINGS = Path(__file__).parents[1] / "recorded" / "incidents"
 IN_CI = {
@@ -53,7 +52,7 @@ async def test_every_incident_has_a_true_picture_and_a_short_timeline(path, tmp_
         handle = ClusterHandle(
             "", lambda: replayer.state, archive=archive, stored_as=lambda: (KEY,)
         )
-        past, known = IncidentHistory(handle), await archive.known_series(KEY)
+        past, known = handle.new_incident_history(), await archive.known_series(KEY)
 
         for incident in warnings_and_critical(await past.incidents(0.0, now + 1)):
             draw = partial(draw_history, names=incident.names, archive=archive, stored_as=(KEY,))

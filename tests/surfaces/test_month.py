@@ -11,6 +11,7 @@ from bench.availability.history import served, write_record, write_samples, writ
 from bench.availability.story import DAY, HOUR, KEY, Fault, Story, Upgrade
 from tests.deadline import until
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.app.report_text import report_text
 from etcdscope.diagnose.step import State
 from etcdscope.model.calendar_month import CalendarMonth
@@ -22,7 +23,7 @@ from etcdscope.store.database import FILE, open_for_reading, open_for_writing
 from etcdscope.store.estimates import outages
 from etcdscope.store.history import History
 from etcdscope.store.settings import StoreSettings
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.report.availability import percent
 from etcdscope.surfaces.view.handle import ClusterHandle

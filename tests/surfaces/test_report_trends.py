@@ -7,8 +7,9 @@ from tests.store.test_summaries import run_agent
 from tests.store.weeks import DAY, MIB, past, write_history
 
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import StoredCluster
 from etcdscope.surfaces.document.markdown import markdown
-from etcdscope.surfaces.report.history import StoredCluster, read_history, with_trends
+from etcdscope.surfaces.report.history import read_history, with_trends
 from etcdscope.surfaces.report.objects import report_object
 from etcdscope.surfaces.report.period import period_report
 

@@ -25,7 +25,6 @@ from etcdscope.store.persisted import MEMORY
 from etcdscope.surfaces.view import chart_data, ending
 from etcdscope.surfaces.view.course import read_course
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web.server import serving
 
 T0 = 1_700_000_000
@@ -135,7 +134,7 @@ def test_in_a_report(data_dir, capfd):
 
 
 async def test_in_the_event_stream_and_without_a_history():
-    history = IncidentHistory(ClusterHandle("prod", lambda: State(())))
+    history = ClusterHandle("prod", lambda: State(())).new_incident_history()
 
     *reports, closed = history.publish(EVENTS)
 

@@ -12,8 +12,9 @@ from tests.surfaces.federation.test_server import CALM
 from tests.surfaces.states import AT
 
 from etcdscope import __version__
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.surfaces.federation import agent as federation_agent
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.tui import attached
 from etcdscope.surfaces.view.cluster import ClusterPresenter

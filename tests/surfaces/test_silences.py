@@ -6,10 +6,11 @@ import aiohttp
 import pytest
 from tests.sinks.fakes import AT, FakeClock
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.model.public.reshaping import moment
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.web.control import AgentControl
 from etcdscope.surfaces.web.server import serving

@@ -29,7 +29,6 @@ from etcdscope.surfaces.view import chart_data, roles, story, time_travel
 from etcdscope.surfaces.view.charts import BY_ID
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.view.traffic import traffic
 
 CLUSTER = "cdf8"
@@ -95,7 +94,7 @@ async def kept(directory: Path) -> AsyncIterator[Kept]:
 
 
 async def rebuilt(kept: Kept, at: float) -> State:
-    incidents = await time_travel.incidents_at(IncidentHistory(kept.watched), at)
+    incidents = await time_travel.incidents_at(kept.watched.new_incident_history(), at)
     recorded = await time_travel.recorded_before(kept.archive, (CLUSTER, "prod"), at)
     return time_travel.rebuilt(kept.states[-1], recorded, incidents)
 
@@ -182,7 +181,7 @@ async def test_no_past_state_before_the_first_sample(kept: Kept) -> None:
 
 
 async def test_incident_history_includes_the_previous_run(kept: Kept) -> None:
-    count_history = IncidentHistory(kept.watched)
+    count_history = kept.watched.new_incident_history()
 
     assert await count_history.incident(OVER.id) == OVER
     assert [e.kind for e in await count_history.events_of(OVER)] == ["opened", "changed", "closed"]
@@ -191,7 +190,7 @@ async def test_incident_history_includes_the_previous_run(kept: Kept) -> None:
 
 
 async def test_event_in_memory_and_history_is_returned_once(kept: Kept) -> None:
-    count_history = IncidentHistory(kept.watched)
+    count_history = kept.watched.new_incident_history()
     count_history.publish([TOLD[90]])
 
     assert [e.kind for e in await count_history.events_of(OVER)] == ["opened", "changed", "closed"]

@@ -10,8 +10,9 @@ from tests.surfaces.conftest import Shows
 
 from etcdscope.app.upgrading import with_deployment
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
-from etcdscope.model.commands.upgrade import UpgradeFacts, V2Data
+from etcdscope.model.commands.upgrade import UpgradeFacts
 from etcdscope.model.records import replace
+from etcdscope.model.values.start import V2Data
 from etcdscope.surfaces.upgrade import objects, schema, text
 
 CASES: dict[str, UpgradeFacts] = {

@@ -23,20 +23,19 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.verdict import verdict as verdict_of
-from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import EventKind, Incident, Level, Verdict
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED, RAFT_LEAD, TABLE, WATCHERS
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.bench import BenchRecord
 from etcdscope.store.series import Run
 from etcdscope.surfaces import table
 from etcdscope.surfaces.members import rows as check_rows
 from etcdscope.surfaces.view import chart_data, charts, roles, story, timeline
 from etcdscope.surfaces.view.cluster import SLOTS, ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.view.members import links, members
 from etcdscope.surfaces.view.shapes import LimitObject, TrafficObject
 
@@ -483,7 +482,7 @@ def test_similar_incidents_have_the_same_cause() -> None:
 
 async def test_incidents_without_a_history_are_kept_in_memory() -> None:
     now = WELL
-    count_history = IncidentHistory(ClusterHandle("prod", lambda: now))
+    count_history = ClusterHandle("prod", lambda: now).new_incident_history()
     over = replace(LEADER_DOWN, closed_at=AT + 40)
     count_history.publish([event(EventKind.OPENED, AT, incident=LEADER_DOWN)])
     count_history.publish([event(EventKind.CLOSED, AT + 40, incident=over)])

@@ -12,7 +12,8 @@ from etcdscope.app.settings import Settings
 from etcdscope.cli.operate.undelete_dialog import KeyListDialog
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.settings import Access
-from etcdscope.model.commands.undelete import KeySelection, UndeleteRequest
+from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.commands.undelete import UndeleteRequest
 from etcdscope.surfaces.undelete import schema
 from etcdscope_lab.access import caller_of, flags_of, security_of
 

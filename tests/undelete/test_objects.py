@@ -10,7 +10,8 @@ import yaml
 from tests.undelete.running import SECRET
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.commands.undelete import KeySelection, KeyState
+from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.commands.undelete import KeyState
 from etcdscope.model.records import replace
 from etcdscope.sources.registry.object_marks import marks_of
 from etcdscope.sources.registry.selection import selects

@@ -28,7 +28,6 @@ from etcdscope.audit.member import MemberAuditor
 from etcdscope.audit.policy import AuditPolicy
 from etcdscope.audit.probes import PortProber
 from etcdscope.audit.report import AuditReport, SecretCount, check_of, report_of
-from etcdscope.audit.review.lines import AuditSection
 from etcdscope.audit.review.sections import review
 from etcdscope.audit.targets import targets_of, with_local_pids
 from etcdscope.detect.facts.leader import leader
@@ -38,6 +37,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.inputs.age import Identities
 from etcdscope.kubernetes.errors import KubernetesError
+from etcdscope.model.public.audit import AuditSection
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import APISERVER

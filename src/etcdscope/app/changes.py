@@ -56,7 +56,7 @@ async def member_callers(settings: Settings, stack: AsyncExitStack) -> Callable[
 async def stored_revisions(directory: Path, name: str, now: float) -> list[tuple[float, int]]:
     """Return times and revisions from an agent's history. Errors: StoreError, SettingsError."""
     from etcdscope.store.archive import Archive
-    from etcdscope.surfaces.report.history import stored_clusters
+    from etcdscope.store.stored_clusters import stored_clusters
 
     async with Archive.open(directory) as archive:
         stored = await stored_clusters(archive)

@@ -8,8 +8,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from etcdscope.etcd.settings import Access, Security
-from etcdscope.model.commands.operation import OperationResult
-from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import without_userinfo
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.connection import ClientIdentity, UsedConnection
@@ -50,17 +48,6 @@ def connection_of(
         namespace=kubernetes.namespace if kubernetes else "",
         backup_directory=_backup_directory(settings, environ),
         runs_in=settings.runs_in,
-    )
-
-
-def with_connection(result: OperationResult, connection: UsedConnection) -> OperationResult:
-    """Add the connection flags to the commands that the sentences of a result recommend."""
-    plan, repeated = result.plan, connection.repeated_in
-    return replace(
-        result,
-        summary=repeated(result.summary),
-        registry_command=repeated(result.registry_command),
-        plan=replace(plan, refusal=repeated(plan.refusal), notes=tuple(map(repeated, plan.notes))),
     )
 
 

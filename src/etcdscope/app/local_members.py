@@ -2,8 +2,8 @@
 
 from etcdscope.etcd.config_file import file_settings
 from etcdscope.kubernetes import objects
-from etcdscope.model.commands.upgrade import StartOptions
 from etcdscope.model.records import replace
+from etcdscope.model.values.start import StartOptions
 from etcdscope.sources.procfs.files import READ_BYTES, Files
 
 

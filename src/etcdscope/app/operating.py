@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from etcdscope.app.awaited_hashes import awaits_hashes
 from etcdscope.app.checking import check
 from etcdscope.app.cluster_session import ClusterSession, open_session
-from etcdscope.app.connection import with_connection
 from etcdscope.app.history_keeping import HistoryKeeper, SnapshotDialog
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.restart import awaits_next_start
@@ -38,13 +38,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import KeyspaceCount
-from etcdscope.operations.background import (
-    Background,
-    awaits_disk_space,
-    awaits_hashes,
-    background_of,
-    left_after,
-)
+from etcdscope.operations.background import Background, awaits_disk_space, background_of, left_after
+from etcdscope.operations.connection_flags import with_connection
 from etcdscope.operations.executor import (
     ExecutionError,
     PlanExecutor,

@@ -9,10 +9,10 @@ from etcdscope.model.disruption import Interval
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import stored_clusters
 from etcdscope.surfaces.report.history import (
     ClusterHistory,
     read_history,
-    stored_clusters,
     with_target_and_changes,
     with_trends,
 )

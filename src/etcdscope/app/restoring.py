@@ -8,6 +8,7 @@ from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from etcdscope.app.access import EtcdRoute, route_to
+from etcdscope.app.awaited_hashes import awaits_hashes
 from etcdscope.app.checking import check
 from etcdscope.app.connection import connection_of
 from etcdscope.app.settings import Settings
@@ -16,17 +17,12 @@ from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.restored import awaits_apiservers, restore_checks
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.commands.restore import (
-    ChosenSnapshot,
-    RestoreCheck,
-    RestorePlan,
-    RestoreRequest,
-)
+from etcdscope.model.commands.restore import RestoreCheck, RestorePlan, RestoreRequest
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FLAGS, PROCESS_START
 from etcdscope.model.timeseries.window import Window
-from etcdscope.operations.background import awaits_hashes
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.runbooks.restore_backup import restore_plan
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.runtime.threads import in_thread

@@ -13,6 +13,7 @@ from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.finding import Limits
 
 if TYPE_CHECKING:
+    from etcdscope.app.agent_address import AgentAddress
     from etcdscope.app.share import Share
     from etcdscope.inputs.age import Identities
     from etcdscope.kubernetes.kubeconfig import KubernetesSettings
@@ -23,7 +24,6 @@ if TYPE_CHECKING:
     from etcdscope.sources.logs.opened import LogSettings
     from etcdscope.sources.prometheus.clusters import ScrapedCluster
     from etcdscope.sources.prometheus.selectors import Scope
-    from etcdscope.surfaces.federation.agent import AgentAddress
 
 # The settings of the whole agent, and those of a cluster that apply while it is monitored.
 _NOT_OF_POLLING = frozenset({

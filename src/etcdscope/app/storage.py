@@ -19,6 +19,7 @@ from etcdscope.model.signal import (
     STORE_FAILING,
 )
 from etcdscope.monitoring.fleet import ClusterWatcher
+from etcdscope.store.stored_clusters import UNKNOWN
 
 if TYPE_CHECKING:
     from etcdscope.model.incident import Incident
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
     from etcdscope.store.remote_write import HistoryExporter
 
 log = logging.getLogger(__name__)
-UNKNOWN = "unknown"  # a cluster's name until a member reports the id
 _QUEUE_FILE = "queue.db"
 
 

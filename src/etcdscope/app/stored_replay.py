@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from math import inf
 
 from etcdscope.app.replaying import Replayer
-from etcdscope.app.storage import UNKNOWN
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Event, EventKind, Incident
@@ -15,8 +14,9 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.monitoring.fleet import Publish
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import UNKNOWN, StoredCluster, stored_clusters
 from etcdscope.surfaces.replay.excerpt import Excerpt, incident_period
-from etcdscope.surfaces.report.history import StoredCluster, events_of, stored_clusters
+from etcdscope.surfaces.report.history import events_of
 from etcdscope.surfaces.report.postmortem import find_incident
 
 

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.app.settings import Assignment, Settings, Workers
 from etcdscope.app.share import Share, balanced
 from etcdscope.app.storage import make_outbox, own_data_dir, reconfigure_outbox
@@ -42,7 +43,7 @@ from etcdscope.sinks.relay import (
     read_relayed,
 )
 from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 
 if TYPE_CHECKING:

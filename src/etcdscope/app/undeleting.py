@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.cluster_session import KEY_PAGE_SECONDS, ClusterSession
-from etcdscope.app.connection import connection_of, with_connection
+from etcdscope.app.connection import connection_of
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
@@ -16,6 +16,7 @@ from etcdscope.model.commands.operation import NEEDS_ROOT, OperationResult, Oper
 from etcdscope.model.commands.undelete import UndeleteRequest, UndeleteResult
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.operations.connection_flags import with_connection
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.selection import may_select_objects
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard

@@ -27,13 +27,7 @@ from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.stored_members import stored_members
-from etcdscope.model.commands.upgrade import (
-    Deployment,
-    StartOptions,
-    StoredMembers,
-    UpgradeFacts,
-    UpgradeReport,
-)
+from etcdscope.model.commands.upgrade import Deployment, UpgradeFacts, UpgradeReport
 from etcdscope.model.incident import MemberState
 from etcdscope.model.knowledge.place import SYSTEMD
 from etcdscope.model.knowledge.version import Version
@@ -44,6 +38,7 @@ from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import BackupSnapshot
+from etcdscope.model.values.start import StartOptions, StoredMembers
 from etcdscope.reference import places, step
 from etcdscope.runbooks.advice import UNKNOWN_CLUSTER, advise
 from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection

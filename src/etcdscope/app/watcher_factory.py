@@ -13,10 +13,7 @@ from etcdscope.app.baselines import BaselineFeed
 from etcdscope.app.direct import ScrapedOpener
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
-from etcdscope.app.storage import (
-    UNKNOWN,
-    own_health,
-)
+from etcdscope.app.storage import own_health
 from etcdscope.app.watching import open_engine
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
@@ -37,6 +34,7 @@ from etcdscope.scheduling.profile import FEW_CLUSTERS, FLEET, SINGLE, Profile
 from etcdscope.sources.baseline import BaselineSource
 from etcdscope.store.keyspace_counts import KeyspaceCounts
 from etcdscope.store.locations import EtcdLocations
+from etcdscope.store.stored_clusters import UNKNOWN
 
 if TYPE_CHECKING:
     from etcdscope.model.persisted import PersistedState

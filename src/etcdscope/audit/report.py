@@ -6,11 +6,12 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
-from etcdscope.audit.review.lines import AuditLine, AuditSection, Judgement, section_of
+from etcdscope.audit.review.lines import section_of
 from etcdscope.audit.review.rules import ALL_RULES
 from etcdscope.audit.rules import CIS_EDITION, RULES
 from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.incident import Level
+from etcdscope.model.public.audit import AuditLine, AuditSection, Judgement
 from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.model.records import replace
 

@@ -19,11 +19,11 @@ from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.snapshot_summary import sha256_of
 from etcdscope.etcd.stored_members import StoredMember
 from etcdscope.inputs.age import Identities
-from etcdscope.model.commands.restore import ChosenSnapshot
 from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.plan import MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.runtime.threads import in_thread
 
 # Other tools go on saving after a wipe, and mark nothing. Each comparison reads a whole file.

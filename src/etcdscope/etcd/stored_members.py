@@ -6,7 +6,7 @@ import msgspec
 
 from etcdscope.etcd.bolt.file import BoltFile, FileError
 from etcdscope.inputs.age import Identities
-from etcdscope.model.commands.upgrade import StoredMembers
+from etcdscope.model.values.start import StoredMembers
 
 
 class StoredMember(msgspec.Struct):

@@ -23,7 +23,7 @@ from etcdscope.etcd.wal import (
     segments_from,
     segments_of,
 )
-from etcdscope.model.commands.upgrade import V2Data
+from etcdscope.model.values.start import V2Data
 
 _ENTRY_NORMAL = 0  # EntryNormal of raftpb
 _METHODS = frozenset({b"DELETE", b"GET", b"POST", b"PUT", b"QGET", b"SYNC"})

@@ -6,10 +6,8 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.restart import restart_outlook
-from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.step import State
-from etcdscope.model.cluster import Hashed
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, warnings_and_critical
 from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk
@@ -25,7 +23,7 @@ from etcdscope.model.plan import (
 )
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.signal import DB_IN_USE_BYTES, FS_FREE, HASHED, VERSION
+from etcdscope.model.signal import FS_FREE, VERSION
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.peer_names import unresolved_peer_names
 from etcdscope.model.timeseries.window import Window
@@ -33,7 +31,6 @@ from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import after_fix
 from etcdscope.runbooks.fix import ABOUT_SPACE, FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
 from etcdscope.runbooks.preconditions import evaluate
-from etcdscope.sources.hashes import AUTH_FAILURES, FIRST_ROUND_DELAY_SECONDS, MAX_DB_BYTES
 
 
 class Background(Struct, frozen=True, kw_only=True):
@@ -152,28 +149,6 @@ def awaits_disk_space(window: Window) -> bool:
         if crashes_on_full_disk(window.string(member.id, VERSION) or "")
         and _disk_free_bytes(window, member.id) is None
     )
-
-
-def awaits_hashes(window: Window) -> bool:
-    """Return whether the voters that can be hashed have yet to answer for one revision."""
-    hashable = (m for m in voters(window).available if not _refuses_hashes(window, m))
-    revisions = {_hashed_revision(window, member) for member in hashable}
-    return not window.members or None in revisions or len(revisions) > 1
-
-
-def _refuses_hashes(window: Window, member: str) -> bool:
-    poll = window.targets_of(member).get(SourceName.HASHES)
-    return bool(poll and poll.failure in {*AUTH_FAILURES, Failure.TOO_LARGE, Failure.UNSUPPORTED})
-
-
-def _hashed_revision(window: Window, member: str) -> int | None:
-    """The hash from the last compaction comes first, but misses all damage since then."""
-    point = window.last(member, HASHED)
-    if point is None or not isinstance(point.value, Hashed):
-        return None
-    is_large = (window.number(member, DB_IN_USE_BYTES) or 0.0) > MAX_DB_BYTES
-    is_computed = point.at - window.began > FIRST_ROUND_DELAY_SECONDS / 2
-    return point.value.revision if is_large or is_computed else None
 
 
 def _disk_free_bytes(window: Window, member: str) -> int | None:

@@ -5,12 +5,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.commands.restore import ChosenSnapshot
 from etcdscope.model.knowledge.version import USUAL_BUMP, Version, can_bump_revision, version_of
 from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts, Plan
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.reference.entries import ProcedurePart
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.platforms import platform_entry
 from etcdscope.runbooks.values import healthy_voter, member_list

@@ -4,11 +4,12 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from etcdscope.model.commands.restore import ChosenSnapshot, RestorePlan, RestoreRequest
+from etcdscope.model.commands.restore import RestorePlan, RestoreRequest
 from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.runbooks.advice import advise
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.runbooks.connection import UsedConnection
 from etcdscope.runbooks.incidents import with_data_dir_explained
 from etcdscope.runbooks.platforms import platform_entry

@@ -5,10 +5,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from etcdscope.detect.facts.restores import MAX_LOST_REVISIONS
-from etcdscope.model.commands.restore import ChosenSnapshot, RestoreRequest
+from etcdscope.model.commands.restore import RestoreRequest
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.version import USUAL_BUMP
 from etcdscope.model.plan import ClusterState
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 
 _START: Final = Step(
     "If a majority of the members still has its data directories, start these members. That loses"

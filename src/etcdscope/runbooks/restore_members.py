@@ -3,12 +3,13 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.commands.restore import ChosenSnapshot, RestoreRequest
+from etcdscope.model.commands.restore import RestoreRequest
 from etcdscope.model.knowledge.place import CLIENT_PORT
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, host_port, is_loopback, split_url
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.runbooks.values import member_list
 
 _GIVE_THEM = "Name the voters with --initial-cluster NAME=PEER_URL,NAME=PEER_URL."

@@ -6,9 +6,10 @@ meanwhile, and the polls of healthy members would time out.
 
 import asyncio
 import heapq
-from enum import Enum
 from itertools import count
 from typing import Final
+
+from etcdscope.scheduling.urgency import Urgency
 
 # After a batch of evaluations, polls get the event loop for at least this share of its duration.
 POLLING_TIME_RATIO: Final = 0.5
@@ -19,19 +20,6 @@ POLLING_SECONDS_PER_EVALUATION: Final = 0.025
 # The same while a missing member waits for its report, which matters more than further polls.
 POLLING_SECONDS_PER_URGENT_EVALUATION: Final = 0.008
 MAX_BATCH_EVALUATIONS: Final = 10
-
-
-class Urgency(Enum):
-    """The seconds by which an evaluation gives way to more urgent ones, so that none starves."""
-
-    QUORUM = -10.0  # most members have just stopped responding
-    AVAILABILITY = 0.0  # a member has just stopped or resumed responding
-    UNEXPLAINED = 1.0
-    ROUTINE = 4.0
-
-    @property
-    def is_of_missing_member(self) -> bool:
-        return self in (Urgency.QUORUM, Urgency.AVAILABILITY)
 
 
 class EvaluationQueue:

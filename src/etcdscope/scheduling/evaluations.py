@@ -14,11 +14,10 @@ from etcdscope.model.episode import DEFAULT_WAITS
 from etcdscope.scheduling.coverage import RECOVERY_SECONDS
 from etcdscope.scheduling.depth import is_stable
 from etcdscope.scheduling.overload import MAX_SLOWDOWN_FACTOR
-from etcdscope.scheduling.process_budget import Demand
 from etcdscope.scheduling.profile import SINGLE
 from etcdscope.scheduling.readings import falls_silent_at
 from etcdscope.scheduling.state import ClusterPace, ClusterSchedule, MemberPace
-from etcdscope.scheduling.urgency import demand_of
+from etcdscope.scheduling.urgency import Demand, demand_of
 
 # Within this time after one poll fails, the other targets have been polled again.
 REPOLL_SECONDS: Final = 0.15

@@ -6,12 +6,12 @@ The others are *rationed*: they poll only what shows liveness and quorum more of
 
 from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
-from enum import Enum, auto
 from math import inf
 from typing import Final
 
-from etcdscope.scheduling.evaluation_queue import EvaluationQueue, Urgency
+from etcdscope.scheduling.evaluation_queue import EvaluationQueue
 from etcdscope.scheduling.turns import TurnQueue
+from etcdscope.scheduling.urgency import Demand, Urgency
 
 # Costs are measured in healthy clusters. This many take about half of a slow core.
 AFFORDABLE_CLUSTERS: Final = 20
@@ -20,15 +20,6 @@ FAST_POLLING_EXTRA_CLUSTERS: Final = 4
 SLOT_SECONDS: Final = 10.0
 # In a fleet some response is always slow, so a mere suspicion must last this long to get a slot.
 SUSPICION_PATIENCE_SECONDS: Final = 3.0
-
-
-class Demand(Enum):
-    """Why a cluster wants fast polling."""
-
-    NONE = auto()
-    EXPLAINED = auto()  # all its problems have a named cause
-    UNEXPLAINED = auto()
-    SUSPECTED = auto()  # a cluster of a fleet has slow responses, but no failure and no finding
 
 
 class ProcessBudget:

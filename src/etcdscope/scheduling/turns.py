@@ -12,7 +12,7 @@ from itertools import count
 from math import inf
 from typing import Final
 
-from etcdscope.scheduling.evaluation_queue import Urgency
+from etcdscope.scheduling.urgency import Urgency
 
 # A turn covers one round of polls and its evaluation.
 TURN_SECONDS: Final = 0.6

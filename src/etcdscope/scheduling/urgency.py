@@ -1,11 +1,33 @@
 """How urgently a cluster needs fast polling and its next evaluation."""
 
+from enum import Enum, auto
+
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import Severity
-from etcdscope.scheduling.evaluation_queue import Urgency
-from etcdscope.scheduling.process_budget import Demand
 from etcdscope.scheduling.profile import FLEET
 from etcdscope.scheduling.state import TRIAGE_SECONDS, ClusterSchedule
+
+
+class Urgency(Enum):
+    """The seconds by which an evaluation gives way to more urgent ones, so that none starves."""
+
+    QUORUM = -10.0  # most members have just stopped responding
+    AVAILABILITY = 0.0  # a member has just stopped or resumed responding
+    UNEXPLAINED = 1.0
+    ROUTINE = 4.0
+
+    @property
+    def is_of_missing_member(self) -> bool:
+        return self in (Urgency.QUORUM, Urgency.AVAILABILITY)
+
+
+class Demand(Enum):
+    """Why a cluster wants fast polling."""
+
+    NONE = auto()
+    EXPLAINED = auto()  # all its problems have a named cause
+    UNEXPLAINED = auto()
+    SUSPECTED = auto()  # a cluster of a fleet has slow responses, but no failure and no finding
 
 
 def demand_of(schedule: ClusterSchedule, state: State, now: float) -> Demand:

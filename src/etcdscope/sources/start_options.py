@@ -18,8 +18,8 @@ from etcdscope.etcd.v2data import v2_data
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.packed import HEAD_BYTES, packing_of
 from etcdscope.kubernetes import objects
-from etcdscope.model.commands.upgrade import StartOptions, StoredMembers, V2Data
 from etcdscope.model.records import replace
+from etcdscope.model.values.start import StartOptions, StoredMembers, V2Data
 from etcdscope.sources.pages import PageFetcher, fetch_page
 from etcdscope.sources.procfs.command import configured_directories, parse_variables
 from etcdscope.sources.procfs.files import Files

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.protocols import StoreError
+from etcdscope.model.values.bench import BenchRecord
 
 if TYPE_CHECKING:
     from etcdscope.store.history import History

@@ -10,9 +10,10 @@ from rich.text import Text
 from etcdscope import __version__
 from etcdscope.audit.report import WORST_FIRST, AuditCheck, AuditReport, worst
 from etcdscope.audit.review.lines import LEVELS as JUDGEMENT_LEVELS
-from etcdscope.audit.review.lines import TO_ACT_ON, AuditLine, AuditSection
+from etcdscope.audit.review.lines import TO_ACT_ON
 from etcdscope.audit.rules import RULES, AuditRule
 from etcdscope.model.incident import Level
+from etcdscope.model.public.audit import AuditLine, AuditSection
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line
 from etcdscope.surfaces.symbols import DIM, LEVELS

@@ -1,11 +1,12 @@
 """Words for what every overview shows: the members' versions, and the last good backup."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from etcdscope.model.backup_status import BackupState, BackupStatus
 from etcdscope.model.incident import Verdict
 from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.status import Condition
 from etcdscope.model.text.formatting import join_with_and, rough_duration
 
 # In a sentence, and in a table's column.
@@ -14,6 +15,15 @@ _WITHOUT_TIME: Final[dict[BackupState, tuple[str, str]]] = {
     "not-monitored": ("backups not monitored", "not monitored"),
 }
 _UNKNOWN: Final = ("last good backup unknown", "unknown")
+
+
+# A member in one of these conditions cannot be leader, even if its peers still say so.
+DOWN = (Condition.DOWN, Condition.STARTING, Condition.FROZEN, Condition.ISOLATED, Condition.STALLED)
+
+
+def down_members(verdict: Verdict | None) -> Mapping[str, str]:
+    """Return the members that are down, frozen, cut off or stalled, with that condition."""
+    return {m.id: m.condition for m in (verdict.members if verdict else ()) if m.condition in DOWN}
 
 
 def distinct_versions(versions: Iterable[str | None]) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warn
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.text.formatting import duration, host, share, size
 from etcdscope.model.text.printable import truncate_middle
+from etcdscope.surfaces.cluster_facts import DOWN
 from etcdscope.surfaces.columns import columns
 from etcdscope.surfaces.lines import WrappedLine, line
 from etcdscope.surfaces.symbols import CROWN, DIM, SEVERITIES, Sign, marks
@@ -18,8 +19,6 @@ from etcdscope.surfaces.symbols import CROWN, DIM, SEVERITIES, Sign, marks
 Cell = tuple[str, str]
 # Cloud providers use node names of about 60 characters.
 NAME = 80
-# A member in one of these conditions cannot be leader, even if its peers still say so.
-DOWN = (Condition.DOWN, Condition.STARTING, Condition.FROZEN, Condition.ISOLATED, Condition.STALLED)
 _WELL = ("leader", "follower", "learner", "up")
 
 
@@ -34,11 +33,6 @@ def margin_and_quorum(verdict: Verdict) -> str:
     if verdict.margin < 0:
         return f"no quorum ({quorum} needed)"
     return f"margin {verdict.margin}, quorum {quorum}"
-
-
-def down_members(verdict: Verdict | None) -> Mapping[str, str]:
-    """Return the members that are down, frozen, cut off or stalled, with that condition."""
-    return {m.id: m.condition for m in (verdict.members if verdict else ()) if m.condition in DOWN}
 
 
 def service_of(member: MemberState) -> str:

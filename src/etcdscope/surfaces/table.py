@@ -9,10 +9,11 @@ from etcdscope.model.cluster import Role
 from etcdscope.model.high_value import Measure
 from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.text.formatting import count, duration, host, share, size
+from etcdscope.surfaces.cluster_facts import down_members
 from etcdscope.surfaces.columns import Cell, columns
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.lines import fold
-from etcdscope.surfaces.members import down_members, role
+from etcdscope.surfaces.members import role
 from etcdscope.surfaces.symbols import DIM, Sign, marks, number_style
 
 NAME, ROLE = 9, 10  # columns

@@ -36,7 +36,7 @@ from etcdscope.model.text.formatting import (
     zone_name,
 )
 from etcdscope.model.text.incident_body import Body, BodyEntry, Section, Topic, incident_body
-from etcdscope.surfaces.cluster_facts import version_and_backup, versions_of
+from etcdscope.surfaces.cluster_facts import down_members, version_and_backup, versions_of
 from etcdscope.surfaces.lines import (
     EMPTY,
     WrappedLine,
@@ -46,7 +46,7 @@ from etcdscope.surfaces.lines import (
     line,
     step_lines,
 )
-from etcdscope.surfaces.members import down_members, margin_and_quorum, rows
+from etcdscope.surfaces.members import margin_and_quorum, rows
 from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign, incident_sign
 
 # Above this confidence, other possible causes are not shown.

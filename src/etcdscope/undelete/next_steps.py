@@ -6,7 +6,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from etcdscope.model.commands.undelete import KeySelection, KeyState, UndeleteRequest
+from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.commands.undelete import KeyState, UndeleteRequest
 from etcdscope.model.incident import Step
 from etcdscope.sources.registry.places import is_kubernetes_key
 from etcdscope.undelete.old_keys import outermost

@@ -6,9 +6,9 @@ import pytest
 from tests.diagnose.upgrade.facts import M1, M2, M3, running, started, stored
 from tests.diagnose.upgrade.test_judge import DOWN, LEARNER, MIXED, ON_36, TO_35, judged
 
-from etcdscope.model.commands.upgrade import StartOptions, V2Data
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
+from etcdscope.model.values.start import StartOptions, V2Data
 
 ON_34 = {"verdict": running("3.4.23"), "release": TO_35}
 CORRUPT_CHECK = "experimental-initial-corrupt-check"

@@ -9,7 +9,8 @@ import aiohttp
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent, parsed, whole
+from etcdscope.app.agent_address import AgentAddress
+from etcdscope.surfaces.federation.agent import RemoteAgent, parsed, whole
 from etcdscope.surfaces.federation.metrics import merged
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"

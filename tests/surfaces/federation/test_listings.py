@@ -11,9 +11,10 @@ from tests.surfaces.federation.test_server import Front
 from tests.surfaces.states import AT
 from tests.surfaces.test_web import state
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+from etcdscope.surfaces.federation.agent import RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.control import AgentControl

@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC
 
 from etcdscope.audit.review.findings import judged, lines_of, not_seen, not_seen_of, source
-from etcdscope.audit.review.lines import AuditLine
 from etcdscope.audit.review.rules import CAPACITY
 from etcdscope.detect.facts.database import first_quota_forecast
 from etcdscope.detect.facts.keyspace import counted_at, keyspace_digest
 from etcdscope.model.finding import Finding
+from etcdscope.model.public.audit import AuditLine
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_BYTES_LONG,

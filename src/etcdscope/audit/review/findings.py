@@ -3,11 +3,11 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
-from etcdscope.audit.review.lines import AuditLine, Judgement
 from etcdscope.audit.review.rules import REVIEW_RULES
 from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.public.audit import AuditLine, Judgement
 from etcdscope.model.signal import FLAGS
 from etcdscope.model.timeseries.window import Window
 

@@ -1,16 +1,13 @@
-"""The lines and sections of the review, as they stand in the JSON."""
+"""Grades and summarizes the lines of a section of the review."""
 
 from collections.abc import Iterable
-from typing import Final, Literal
-
-from msgspec import Struct
+from typing import Final
 
 from etcdscope.audit.review.rules import SETS_FLAGS
 from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.incident import Level
+from etcdscope.model.public.audit import AuditLine, AuditSection, Judgement, SectionId
 
-Judgement = Literal["danger", "advice", "unknown", "fine"]
-SectionId = Literal["restart", "recovery", "capacity", "settings", "security"]
 LEVELS: Final[dict[Judgement, Level]] = {
     "danger": Level.CRITICAL,
     "advice": Level.WARNING,
@@ -18,34 +15,6 @@ LEVELS: Final[dict[Judgement, Level]] = {
     "fine": Level.OK,
 }
 TO_ACT_ON: Final[tuple[Judgement, ...]] = ("danger", "advice")
-
-
-class AuditLine(Struct, frozen=True):
-    """One statement of a section.
-
-    ``value``: what is so now; if the level is "unknown", what was not seen. ``basis``: the
-    measurement or source that judges it. ``change``: what to do. ``member``: empty for the cluster.
-    """
-
-    id: str
-    level: Judgement
-    value: str
-    basis: str = ""
-    change: str = ""
-    member: str = ""
-
-
-class AuditSection(Struct, frozen=True, kw_only=True):
-    """``lines``: the worst first. Security has none, since ``checks`` has its results.
-
-    ``how_to_change``: where this platform sets etcd's flags, if a line changes one.
-    """
-
-    id: SectionId
-    level: Judgement
-    summary: str
-    lines: tuple[AuditLine, ...] = ()
-    how_to_change: str = ""
 
 
 def section_of(name: SectionId, lines: Iterable[AuditLine], how_to_change: str) -> AuditSection:

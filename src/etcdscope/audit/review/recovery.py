@@ -4,13 +4,13 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from etcdscope.audit.review.findings import judged, lines_of, not_seen, source
-from etcdscope.audit.review.lines import AuditLine
 from etcdscope.detect.facts.backups import backup_status
 from etcdscope.detect.facts.locations import location_of
 from etcdscope.detect.facts.nodes import bindings
 from etcdscope.model.cluster import Member, tolerance
 from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.finding import Finding
+from etcdscope.model.public.audit import AuditLine
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DISK_NAME, HOST_VIEW, MEMBER_LIST
 from etcdscope.model.text.addresses import hosts, is_loopback

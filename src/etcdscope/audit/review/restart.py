@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from etcdscope.audit.review.findings import NO_RESPONSE, not_seen, responding
-from etcdscope.audit.review.lines import AuditLine
 from etcdscope.detect.facts.restart import files_of, restart_outlook
 from etcdscope.detect.status.voters import voters
+from etcdscope.model.public.audit import AuditLine
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
 

@@ -7,7 +7,7 @@ from msgspec import Struct, field
 
 from etcdscope.audit.review.capacity import capacity_lines
 from etcdscope.audit.review.findings import not_seen
-from etcdscope.audit.review.lines import TO_ACT_ON, AuditLine, AuditSection, SectionId, section_of
+from etcdscope.audit.review.lines import TO_ACT_ON, section_of
 from etcdscope.audit.review.recovery import recovery_lines
 from etcdscope.audit.review.restart import restart_lines
 from etcdscope.audit.review.settings import settings_lines
@@ -19,6 +19,7 @@ from etcdscope.diagnose.load import with_load
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import Finding
 from etcdscope.model.knowledge.kept_flags import kept_flags
+from etcdscope.model.public.audit import AuditLine, AuditSection, SectionId
 from etcdscope.model.reading import Value
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FLAGS, Signal

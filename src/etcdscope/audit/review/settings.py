@@ -5,7 +5,6 @@ from typing import Final
 
 from etcdscope.audit.review.capacity import ON_THEIR_HOSTS
 from etcdscope.audit.review.findings import judged, line_of, lines_of, not_seen_of, source
-from etcdscope.audit.review.lines import AuditLine, Judgement
 from etcdscope.audit.review.storage import (
     MemberSettings,
     compaction_lines,
@@ -29,6 +28,7 @@ from etcdscope.detect.families.database.durability import fsync_off
 from etcdscope.diagnose.upgrade.releases import format_version
 from etcdscope.model.finding import Finding, Limits
 from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.public.audit import AuditLine, Judgement
 from etcdscope.model.records import replace
 from etcdscope.model.signal import QUOTA_BYTES, VERSION
 from etcdscope.model.text.formatting import size

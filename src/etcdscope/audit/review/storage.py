@@ -6,10 +6,10 @@ from typing import Final
 
 from etcdscope.audit.review.capacity import memory_limit
 from etcdscope.audit.review.findings import source
-from etcdscope.audit.review.lines import AuditLine, Judgement
 from etcdscope.detect.observed import observed
 from etcdscope.inputs.durations import duration_or_none
 from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES, version_of
+from etcdscope.model.public.audit import AuditLine, Judgement
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     COMPACT_REVISION,

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from math import ceil
 from typing import Final
 
-from etcdscope.audit.review.lines import AuditLine
 from etcdscope.detect.facts.flags import (
     DEFAULT_ELECTION_SECONDS,
     ROUND_TRIPS_PER_ELECTION,
@@ -12,6 +11,7 @@ from etcdscope.detect.facts.flags import (
 )
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.round_trips import round_trips
+from etcdscope.model.public.audit import AuditLine
 from etcdscope.model.reading import Histogram, quantile
 from etcdscope.model.signal import PEER_RTT, WAL_FSYNC, Signal
 from etcdscope.model.text.formatting import duration

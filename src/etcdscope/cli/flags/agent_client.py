@@ -65,7 +65,8 @@ class AgentFlags:
         self, seconds: float = TIMEOUT_SECONDS, *, write: bool = False
     ) -> AsyncIterator["RemoteAgent"]:
         """Yield a client whose calls may each take this long. Errors: ``SettingsError``."""
-        from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
+        from etcdscope.app.agent_address import AgentAddress
+        from etcdscope.surfaces.federation.agent import RemoteAgent
 
         url, token = self.url(), self.token(write=write)
         option = (

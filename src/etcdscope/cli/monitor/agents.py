@@ -13,8 +13,8 @@ from etcdscope.inputs.urls import base_url
 from etcdscope.model.text.addresses import split_url
 
 if TYPE_CHECKING:
+    from etcdscope.app.agent_address import AgentAddress
     from etcdscope.app.settings import Workers
-    from etcdscope.surfaces.federation.agent import AgentAddress
 
 # A slow core keeps up if this many clusters fail together (docs/benchmarks.md). More workers than
 # that requires would only take memory.
@@ -62,7 +62,7 @@ def addresses(urls: Sequence[str], tokens: Sequence[str]) -> "tuple[AgentAddress
     urls = [url for word in urls for url in map(base_url, word.split(",")) if url]
     if not urls:
         return ()
-    from etcdscope.surfaces.federation.agent import AgentAddress
+    from etcdscope.app.agent_address import AgentAddress
 
     if len(tokens) not in (0, 1, len(urls)):
         raise SettingsError(

@@ -20,7 +20,8 @@ from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.sizes import parse_size
-from etcdscope.model.commands.undelete import KeySelection, UndeleteRequest
+from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.commands.undelete import UndeleteRequest
 from etcdscope.model.records import replace
 from etcdscope.model.text.redact import masked_url
 

@@ -23,10 +23,11 @@ from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.text import read_text
-from etcdscope.model.commands.bench import EXIT_CODES, BenchRecord, BenchResult, unit_of
+from etcdscope.model.commands.bench import EXIT_CODES, BenchResult, unit_of
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count, duration, join_with_and, share, size
 from etcdscope.model.text.printable import one_line
+from etcdscope.model.values.bench import BenchRecord
 
 if TYPE_CHECKING:
     from etcdscope.loadtest.options import OnProgress

@@ -11,9 +11,10 @@ from collections.abc import Collection, Iterator, Mapping
 from etcdscope.diagnose.upgrade.releases import Minor, format_version, minors_between
 from etcdscope.diagnose.upgrade.seen import labels, oldest, responding_members
 from etcdscope.diagnose.upgrade.steps import set_flags
-from etcdscope.model.commands.upgrade import Check, StartOptions, UpgradeFacts
+from etcdscope.model.commands.upgrade import Check, UpgradeFacts
 from etcdscope.model.incident import Level, Step
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.values.start import StartOptions
 
 FEATURE_GATES_FLAG = "--feature-gates="
 _GATE = f"{FEATURE_GATES_FLAG}{{}}=true"

@@ -5,9 +5,10 @@ from collections.abc import Iterator, Sequence
 from etcdscope.diagnose.upgrade.releases import REQUIRED, format_version
 from etcdscope.diagnose.upgrade.seen import labels, leader_url, oldest
 from etcdscope.diagnose.upgrade.steps import set_flags
-from etcdscope.model.commands.upgrade import Check, StoredMembers, UpgradeFacts, V2Data
+from etcdscope.model.commands.upgrade import Check, UpgradeFacts
 from etcdscope.model.incident import Level, Step
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.values.start import StoredMembers, V2Data
 
 _MAX_KEYS_SHOWN = 5
 _TRUE = ("true", "t", "1")  # the values that Go parses as true

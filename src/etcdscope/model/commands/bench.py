@@ -1,13 +1,13 @@
 """The result of `etcdscope bench`, which is also its public JSON. Times are in seconds."""
 
-from typing import Annotated, Final, Literal
+from typing import Final, Literal
 
-from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec import UNSET, Struct, UnsetType
 
-BenchVerdict = Literal["pass", "fail", "inconclusive"]
+from etcdscope.model.values.bench import BenchVerdict, UnixTime
+
 BottleneckKind = Literal["disk", "network", "cpu", "client", "none"]
 WorkloadName = Literal["put", "read", "watch", "kubernetes"]
-UnixTime = Annotated[float, Meta(ge=0, le=4_102_444_800)]
 
 EXIT_CODES: Final = {"pass": 0, "fail": 2, "inconclusive": 3}
 # The writes per second that etcd's README advertises.
@@ -103,15 +103,6 @@ class BenchResult(BenchStep, frozen=True, kw_only=True):
     reaches_10000: bool | UnsetType = UNSET
     steps: tuple[BenchStep, ...] = ()
     baseline: BenchBaseline | UnsetType = UNSET
-
-
-class BenchRecord(Struct, frozen=True):
-    """The fields of a result that an agent keeps."""
-
-    at: UnixTime
-    cluster_id: Annotated[str, Meta(max_length=16)]
-    verdict: BenchVerdict
-    summary: Annotated[str, Meta(max_length=1000)]
 
 
 def unit_of(workload: str) -> str:

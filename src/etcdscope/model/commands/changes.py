@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 
 CHANGES_ENDPOINT: Final = "changes"  # the endpoint of the readings
 WRITERS_ENDPOINT: Final = "writers"  # of the summaries that are made only for the history

@@ -5,21 +5,9 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.model.commands.operation import OperationResult
 from etcdscope.model.incident import Step
-
-
-class KeySelection(Struct, frozen=True, kw_only=True):
-    """A key must match one entry of each field that is not empty."""
-
-    prefixes: tuple[bytes, ...] = ()
-    namespaces: frozenset[str] = frozenset()
-    resources: frozenset[str] = frozenset()
-    names: frozenset[str] = frozenset()
-
-    @property
-    def names_objects(self) -> bool:
-        return bool(self.namespaces or self.resources or self.names)
 
 
 class UndeleteRequest(Struct, frozen=True, kw_only=True):

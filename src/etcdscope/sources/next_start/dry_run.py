@@ -16,9 +16,9 @@ from etcdscope.etcd.start_settings import (
     with_variables,
 )
 from etcdscope.etcd.start_validation import refusals
-from etcdscope.model.commands.upgrade import StartOptions
 from etcdscope.model.restart import RestartTopic
 from etcdscope.model.text.formatting import size
+from etcdscope.model.values.start import StartOptions
 from etcdscope.sources.next_start.data import data_faults
 from etcdscope.sources.next_start.files import WRITE, FileStamp
 from etcdscope.sources.next_start.launch import (

@@ -3,7 +3,7 @@
 import re
 from typing import Final, NamedTuple
 
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.sources.registry import places
 
 ROOT_PREFIXES: Final = tuple(sorted(b"/" + root + b"/" for root in places.ROOTS))

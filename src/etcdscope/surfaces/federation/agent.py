@@ -4,7 +4,6 @@ import asyncio
 import logging
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Final, TypeVar
 
@@ -12,6 +11,7 @@ import aiohttp
 import msgspec
 from yarl import URL
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.etcd.failures import to_etcd_error
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import size
@@ -49,27 +49,6 @@ class RemoteAgentError(Exception):
 
 class NoAgentRefusal(Refusal):
     """Nothing accepts connections at the agent's address."""
-
-
-@dataclass(frozen=True, slots=True)
-class AgentAddress:
-    """Where an agent responds.
-
-    ``name``: host:port. ``socket``: path, of an agent on this machine. ``clusters``: the names of
-    its clusters, if they are known. ``absent``: what is reported instead of the reason while it
-    does not respond. ``finds_token``: use the agent's generated token, if this user can read it.
-    """
-
-    name: str
-    url: str = "http://localhost"
-    token: str = field(default="", repr=False)
-    socket: str = ""
-    clusters: tuple[str, ...] = ()
-    absent: str = ""
-    option: str = "--agents-token-file"  # where the token is from, for error messages
-    finds_token: bool = False
-    server_name: str = ""  # the name in its certificate, if that is not the URL's host
-    fingerprint: bytes = b""  # the SHA-256 of its certificate, which then needs no authority
 
 
 class RemoteAgent:

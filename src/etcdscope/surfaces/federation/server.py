@@ -11,14 +11,9 @@ import aiohttp
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
+from etcdscope.app.agent_address import AgentAddress
 from etcdscope.model.records import replace
-from etcdscope.surfaces.federation.agent import (
-    AgentAddress,
-    RemoteAgent,
-    RemoteAgentError,
-    blocks,
-    whole,
-)
+from etcdscope.surfaces.federation.agent import RemoteAgent, RemoteAgentError, blocks, whole
 from etcdscope.surfaces.federation.clusters import Federation, RemoteCluster, renamed
 from etcdscope.surfaces.federation.listings import (
     FederatedReceivers,

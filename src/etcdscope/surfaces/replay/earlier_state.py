@@ -21,7 +21,6 @@ from etcdscope.store.cluster_evaluations import ClusterEvaluations
 from etcdscope.store.long_series import restored
 from etcdscope.store.persisted import MEMORY
 from etcdscope.surfaces.view import time_travel
-from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 
 # These are read rarely, only on a change, or not during an outage.
@@ -96,8 +95,7 @@ async def _persisted_state(
 async def _incidents(stored: ClusterEvaluations, at: float) -> tuple[Incident, ...]:
     """Return the open incidents, and those that had closed so recently that they can recur."""
     keys = tuple(stored.keys)
-    handle = ClusterHandle("", lambda: State(()), archive=stored.archive, stored_as=lambda: keys)
-    history = IncidentHistory(handle)
+    history = IncidentHistory(lambda: State(()), stored.archive, lambda: keys)
     recent = await history.incidents(at - SOON_SECONDS, at)
     closed = (
         one for one in recent if one.closed_at and one.closed_at <= at and not one.merged_into

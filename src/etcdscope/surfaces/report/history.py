@@ -1,6 +1,6 @@
 """Reads what a report says about a cluster from the history."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Final
@@ -9,14 +9,12 @@ import numpy as np
 
 from etcdscope.model.disruption import Disruption, Interval, ServiceRecord
 from etcdscope.model.incident import Event, Incident, Verdict, warnings_and_critical
-from etcdscope.model.persisted import PersistedState
 from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.public.retrospect import at_its_worst, began_at, over_at
 from etcdscope.model.records import replace
-from etcdscope.model.values.kubernetes import KubernetesUse
-from etcdscope.sinks.alias import alias_of
 from etcdscope.store.archive import Archive
-from etcdscope.store.persisted import AVAILABILITY_TARGET, CONTEXT, MEMORY, NAME
+from etcdscope.store.persisted import AVAILABILITY_TARGET
+from etcdscope.store.stored_clusters import StoredCluster
 from etcdscope.surfaces.report.allowance import Allowance, allowance_of
 from etcdscope.surfaces.report.availability import Availability
 from etcdscope.surfaces.report.change_effects import ChangeEffect, read_change_effects
@@ -41,21 +39,6 @@ _NO_LIMIT: Final = -1  # in SQLite
 CHART_POINTS: Final = 400
 # Sizes are read more finely, so that the first and the last are close to the edges of the period.
 SIZE_POINTS: Final = 10_000
-
-
-@dataclass(frozen=True)
-class StoredCluster:
-    """``keys``: its names in the history; a restore gives a cluster another id.
-
-    ``under_kubernetes``: its agent watches the Kubernetes whose main etcd it is.
-    ``alias``: what messages call it, if it has no name.
-    """
-
-    name: str
-    keys: tuple[str, ...]
-    members: Mapping[str, str]
-    under_kubernetes: bool = False
-    alias: str = ""
 
 
 @dataclass(frozen=True)
@@ -113,34 +96,6 @@ class ClusterHistory:
         end = incident.closed_at or self.availability.last_observed or incident.opened_at
         begin, end = began_at(incident), over_at(incident, end)
         return max(min(end, self.span[1]) - max(begin, self.span[0]), 0.0)
-
-
-async def stored_clusters(archive: Archive) -> list[StoredCluster]:
-    names, saved = await archive.recall_all(NAME), await archive.recall_all(MEMORY)
-    contexts = await archive.recall_all(CONTEXT)
-    states = {key: one for key, one in saved.items() if isinstance(one, PersistedState)}
-    homes = {one.cluster: key for key, one in states.items() if key == one.home}
-    groups: dict[str, list[str]] = {}
-    for key in await archive.clusters():
-        home = homes.get(key, key)
-        groups.setdefault(names.get(home) or home, []).append(key)
-    return [
-        StoredCluster(
-            name,
-            tuple(keys),
-            {m.id: m.name for key in keys if key in states for m in states[key].roster},
-            any(key in states and states[key].kubernetes == KubernetesUse.ALL for key in keys),
-            "" if name in names.values() else contexts.get(name) or _alias(states.get(name)),
-        )
-        for name, keys in sorted(groups.items())
-        # Until a member has answered, the agent stores a cluster under its address.
-        if any([key in states or await archive.incidents(key, 0, np.inf, 1) for key in keys])
-    ]
-
-
-def _alias(state: PersistedState | None) -> str:
-    members = state.members if state else ()
-    return alias_of((one.name, url) for one in members for url in one.client_urls)
 
 
 async def incidents_of(archive: Archive, cluster: StoredCluster, span: Interval) -> list[Incident]:

@@ -10,8 +10,9 @@ from etcdscope.model.incident import Step
 from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.records import replace
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import StoredCluster
 from etcdscope.surfaces.document.blocks import Block, HeadingBlock, ListBlock
-from etcdscope.surfaces.report.history import ClusterHistory, StoredCluster, record_of
+from etcdscope.surfaces.report.history import ClusterHistory, record_of
 from etcdscope.surfaces.view.period_lines import MAX_SAMPLED_SECONDS, read_lines
 
 SHORT_SECONDS: Final = MAX_SAMPLED_SECONDS

@@ -23,13 +23,13 @@ from etcdscope.model.text.formatting import (
 )
 from etcdscope.model.text.incident_body import RUNBOOK, Topic, incident_body
 from etcdscope.store.archive import Archive
+from etcdscope.store.stored_clusters import StoredCluster
 from etcdscope.surfaces.document.blocks import Block, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.document.incident import evidence_list, step_lists
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.figures import line_chart, service_bars
 from etcdscope.surfaces.report.history import (
     ClusterHistory,
-    StoredCluster,
     events_of,
     incidents_of,
     read_history,

@@ -5,9 +5,10 @@ from collections.abc import Iterator
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from etcdscope.audit.review.lines import TO_ACT_ON, AuditLine, AuditSection, section_of
+from etcdscope.audit.review.lines import TO_ACT_ON, section_of
 from etcdscope.audit.review.sections import ReviewFacts, review
 from etcdscope.diagnose.step import State
+from etcdscope.model.public.audit import AuditLine, AuditSection
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:

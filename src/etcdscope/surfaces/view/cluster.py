@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any
 
-from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.database import (
     forecast_by_days,
     forecast_by_trend,
@@ -12,7 +11,6 @@ from etcdscope.detect.facts.database import (
 )
 from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.diagnose.step import State
-from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Incident, MemberState, Verdict, needing_attention
 from etcdscope.model.incident_labels import AGENT_CAUSES, of_the_cluster
@@ -29,12 +27,14 @@ from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
 )
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.bench import BenchRecord
 from etcdscope.model.vitals import VitalSign
 from etcdscope.surfaces.cluster_facts import versions_of
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_lines import incident_line
 from etcdscope.surfaces.view.leadership import Leadership, leadership
 from etcdscope.surfaces.view.members import chips, links, members
+from etcdscope.surfaces.view.roles import PLANNED
 from etcdscope.surfaces.view.shapes import (
     AgentFailureObject,
     ClusterView,
@@ -53,7 +53,6 @@ SLOTS = 60
 SLOT_SECONDS = 2.0
 # Seconds between two forecasts: they look back half a day and change slowly.
 FORECAST_EVERY = 30.0
-PLANNED = frozenset(d.id for d in DETECTORS if d.planned)
 
 
 class ClusterPresenter:

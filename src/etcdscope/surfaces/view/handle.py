@@ -4,13 +4,14 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from etcdscope.audit.review.lines import AuditSection
 from etcdscope.diagnose.step import State
 from etcdscope.model.closure import Closure
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.commands.report import ReportRequest
+from etcdscope.model.public.audit import AuditSection
 from etcdscope.store.bench_records import BenchRecords
 from etcdscope.store.reader import HistoryReader
+from etcdscope.surfaces.view.incident_history import IncidentHistory
 
 if TYPE_CHECKING:
     from etcdscope.audit.report import AuditReport
@@ -51,3 +52,6 @@ class ClusterHandle:
     is_override: bool = False
     availability_target: Callable[[], float | None] = lambda: None
     service_seconds: Callable[[], Mapping[tuple[str, str], float]] = dict
+
+    def new_incident_history(self) -> IncidentHistory:
+        return IncidentHistory(self.state, self.archive, self.stored_as)

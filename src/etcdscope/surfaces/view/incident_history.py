@@ -1,19 +1,20 @@
 """Past incidents and verdicts of one cluster, from the history and from memory."""
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from etcdscope.detect.service.record import KEEP_SECONDS
+from etcdscope.diagnose.step import State
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
 from etcdscope.store.estimates.members import by_verdicts
+from etcdscope.store.reader import HistoryReader
 from etcdscope.surfaces.view.chart_data import TimeSpan
 from etcdscope.surfaces.view.course import members_service
-from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.service import MemberService
 from etcdscope.surfaces.view.verdicts import stored_verdicts, verdicts_in
 
@@ -26,9 +27,18 @@ _Diagnosis = tuple[Severity, str]
 
 
 class IncidentHistory:
-    def __init__(self, watched: ClusterHandle) -> None:
-        self._watched = watched
-        self._events: deque[Event] = deque(maxlen=UNWRITTEN if watched.archive else IN_MEMORY)
+    """``stored_as``: the cluster's names in the history, the newest first."""
+
+    def __init__(
+        self,
+        state: Callable[[], State],
+        archive: HistoryReader | None,
+        stored_as: Callable[[], tuple[str, ...]],
+    ) -> None:
+        self._state = state
+        self._archive = archive
+        self._stored_as = stored_as
+        self._events: deque[Event] = deque(maxlen=UNWRITTEN if archive else IN_MEMORY)
         self._reports: dict[str, dict[_Diagnosis, Incident]] = {}  # of open incidents
 
     def publish(self, events: Sequence[Event]) -> list[Event]:
@@ -55,7 +65,7 @@ class IncidentHistory:
     async def incidents(self, begin: float, end: float) -> list[Incident]:
         """Return up to a thousand incidents that were open within the span, oldest first."""
         found: dict[str, Incident] = {}
-        if archive := self._watched.archive:
+        if archive := self._archive:
             for name in await self._names():
                 kept = await archive.incidents(name, begin, end, MOST)
                 found.update((one.id, one) for one in kept)
@@ -66,7 +76,7 @@ class IncidentHistory:
 
     async def incident(self, name: str) -> Incident | None:
         recent = next((one for one in self._in_memory() if one.id == name), None)
-        if (archive := self._watched.archive) and not (recent and recent.open):
+        if (archive := self._archive) and not (recent and recent.open):
             for cluster in await self._names():
                 if kept := await archive.incident(cluster, name):
                     return _newest(recent, kept) if recent else kept
@@ -74,7 +84,7 @@ class IncidentHistory:
 
     async def events_of(self, incident: Incident) -> list[Event]:
         events = [e for e in self._events if e.incident and e.incident.id == incident.id]
-        if archive := self._watched.archive:
+        if archive := self._archive:
             for cluster in await self._names():
                 events += await archive.events_of(cluster, incident)
         unique = {(e.kind, e.at): e for e in events}  # the newest are in memory and in the history
@@ -83,20 +93,20 @@ class IncidentHistory:
     async def verdicts(self, begin: float, end: float) -> list[Event]:
         """Return up to a thousand verdicts within a span, oldest first."""
         kind = EventKind.VERDICT
-        if archive := self._watched.archive:
+        if archive := self._archive:
             parts = [await archive.events(n, begin, end, MOST) for n in await self._names()]
             return sorted((e for part in parts for e in part if e.kind is kind), key=lambda e: e.at)
         return [e for e in self._events if e.kind is kind and begin <= e.at < end]
 
     async def verdicts_since(self, span: TimeSpan) -> list[Event]:
         """Return the verdicts within a span, after the one that held at its beginning."""
-        if archive := self._watched.archive:
+        if archive := self._archive:
             return await stored_verdicts(archive, await self._names(), span)
         return verdicts_in(self._events, span)
 
     async def record(self, span: TimeSpan) -> ServiceRecord:
         """Return the service record of a span. Without a history, only its recent part is known."""
-        recent, archive = self._watched.state().window.persisted.record, self._watched.archive
+        recent, archive = self._state().window.persisted.record, self._archive
         names = await self._names()
         stored = [await archive.record(name, span.begin, span.end) for name in names if archive]
         if recent.spans:
@@ -107,7 +117,7 @@ class IncidentHistory:
     async def service(self, incident: Incident, span: TimeSpan) -> tuple[MemberService, ...]:
         """Return when each member served. Before the record begins, the verdicts tell that."""
         record, verdicts = await self.record(span), await self.verdicts_since(span)
-        if archive := self._watched.archive:
+        if archive := self._archive:
             keys = await self._names()
             earlier = await archive.members_before(record, keys, (span.begin, span.end))
         else:
@@ -117,12 +127,12 @@ class IncidentHistory:
     def _in_memory(self) -> list[Incident]:
         """Return the latest version of each incident that is open or was reported recently."""
         recent = {e.incident.id: e.incident for e in self._events if e.incident}
-        return [*(recent | {i.id: i for i in self._watched.state().incidents}).values()]
+        return [*(recent | {i.id: i for i in self._state().incidents}).values()]
 
     async def _names(self) -> list[str]:
-        archive = self._watched.archive
+        archive = self._archive
         there = {*await archive.clusters()} if archive else set[str]()
-        return [name for name in self._watched.stored_as() if name in there]
+        return [name for name in self._stored_as() if name in there]
 
 
 def _newest(recent: Incident, kept: Incident | None) -> Incident:

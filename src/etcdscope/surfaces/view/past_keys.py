@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 from etcdscope.detect.facts.keyspace import count_history
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.changes import MAX_REVISIONS_BACK, ChangeQuery, ChangeSummary
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CHANGES,

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 
+from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import Role
 from etcdscope.model.disruption import Interval
@@ -14,8 +15,12 @@ from etcdscope.store.reader import HistoryReader
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import Run
 from etcdscope.surfaces.view.chart_data import marks_of, names_of
-from etcdscope.surfaces.view.cluster import PLANNED
-from etcdscope.surfaces.view.shapes import LaneObject, LanesObject, MarkObject, RunObject
+from etcdscope.surfaces.view.shapes import (
+    LaneObject,
+    LanesObject,
+    MarkObject,
+    RunObject,
+)
 
 # Causes that duplicate the elections in the verdicts.
 ELECTIONS = frozenset({"leader-changed"})
@@ -23,6 +28,9 @@ ELECTIONS = frozenset({"leader-changed"})
 MAX_GAP = 10.0
 # Seconds within which all members learn the result of an election.
 SAME_ELECTION_SECONDS = 10.0
+
+
+PLANNED = frozenset(d.id for d in DETECTORS if d.planned)
 
 
 async def lanes(

@@ -9,9 +9,8 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from etcdscope.audit.review.lines import AuditSection
-from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.high_value import HighValue
+from etcdscope.model.public.audit import AuditSection
 from etcdscope.model.public.contract import (
     BackupObject,
     BlindSpotLine,
@@ -24,6 +23,7 @@ from etcdscope.model.public.contract import (
     VerdictWord,
 )
 from etcdscope.model.status import Service
+from etcdscope.model.values.bench import BenchRecord
 from etcdscope.model.vitals import VitalSign
 
 MemberWord = Literal["ok", "frozen", "down", "isolated", "unreachable", "stopped", "never-started"]

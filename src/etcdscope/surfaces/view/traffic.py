@@ -9,7 +9,7 @@ from etcdscope.model import signal as signals
 from etcdscope.model.signal import Signal
 from etcdscope.model.timeseries.measurements import Measurements, or_none
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces.members import down_members
+from etcdscope.surfaces.cluster_facts import down_members
 from etcdscope.surfaces.view.shapes import TrafficObject
 
 OVER_SECONDS: Final = 15.0

@@ -1,6 +1,6 @@
 """The route that takes the result of a load test. The agent itself never runs one."""
 
-from etcdscope.model.commands.bench import BenchRecord
+from etcdscope.model.values.bench import BenchRecord
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route, find_cluster, json_body
 

@@ -8,7 +8,7 @@ from msgspec import Meta, Struct
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.changes import ChangeQuery
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.surfaces.registry.change_objects import ChangesObject, changes_object
 from etcdscope.surfaces.view import past_keys
 from etcdscope.surfaces.web.answers import Refusal

@@ -99,7 +99,7 @@ async def serving(
     histories: dict[str, IncidentHistory] = {}
 
     def add(one: ClusterHandle) -> None:
-        presenters[one.key], histories[one.key] = ClusterPresenter(one), IncidentHistory(one)
+        presenters[one.key], histories[one.key] = ClusterPresenter(one), one.new_incident_history()
 
     for one in watched:
         add(one)

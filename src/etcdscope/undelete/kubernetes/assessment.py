@@ -3,7 +3,8 @@
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from etcdscope.model.commands.undelete import KeySelection, KeyState
+from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.commands.undelete import KeyState
 from etcdscope.sources.registry.bursts import is_routine
 from etcdscope.sources.registry.selection import CLAIMS, name_of
 from etcdscope.undelete.errors import KeyRejectedError

@@ -6,7 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from etcdscope.model.commands.undelete import KeySelection, KeyState
+from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.commands.undelete import KeyState
 from etcdscope.model.plan import CreateMissing
 from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry import places

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.sources.registry.selection import CRDS, NAMESPACES, ObjectName, names_resource
 from etcdscope.undelete.kubernetes.stored import ObjectHead, StoredObject
 

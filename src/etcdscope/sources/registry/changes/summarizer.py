@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
-from etcdscope.model.commands.undelete import KeySelection
+from etcdscope.model.commands.key_selection import KeySelection
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry import places
