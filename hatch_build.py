@@ -10,7 +10,7 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-ROOM = "etcdscope/reference"
+ROOM = "etcdscope/core/reference"
 
 
 class ReferenceHook(BuildHookInterface[Any]):

@@ -29,7 +29,7 @@ from typing import NamedTuple
 from tests.etcd.bolt.written import Put, Written, history
 
 from bench.monitors import ETCDSCOPE
-from etcdscope.etcd.bolt.file import BoltFile
+from etcdscope.clients.etcd.bolt.file import BoltFile
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.process_usage import cpu_seconds, peak_mb
 from etcdscope_lab.programs import find

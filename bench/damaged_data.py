@@ -19,8 +19,8 @@ from pathlib import Path
 from random import Random
 from shutil import rmtree
 
-from etcdscope.inspection.member import inspect_path
-from etcdscope.inspection.results import DirectoryReport
+from etcdscope.tools.inspect.member import inspect_path
+from etcdscope.tools.inspect.results import DirectoryReport
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 from etcdscope_lab.gateway import encoded
 from etcdscope_lab.member import LabMember

@@ -27,7 +27,7 @@ from typing import Final, NamedTuple
 from bench.capacity.fleet import SPEC, cluster_table, real_clusters
 from bench.markdown import table
 from bench.monitors import ETCDSCOPE
-from etcdscope.diagnose.sentence import HEALTHY
+from etcdscope.core.diagnose.sentence import HEALTHY
 from etcdscope.model.records import replace
 from etcdscope_lab.process_usage import WITHOUT_PROC
 

@@ -50,9 +50,9 @@ from tests.etcd.servers import free_port
 from bench.capacity.fleet import SPEC, enter_all, fleet_agent, real_clusters
 from bench.markdown import by_cause, table
 from bench.monitors import HERE, Job, baseline, etcd_jobs, process, prometheus
+from etcdscope.agent.sources.registry.source import FIRST_SCAN_DELAY_SECONDS
+from etcdscope.agent.store.database import FILE, open_for_reading
 from etcdscope.model.records import replace
-from etcdscope.sources.registry.source import FIRST_SCAN_DELAY_SECONDS
-from etcdscope.store.database import FILE, open_for_reading
 from etcdscope_lab.cluster import Lab, LoadSpec
 from etcdscope_lab.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
 

@@ -12,15 +12,16 @@ import tempfile
 import time
 from contextlib import closing
 from pathlib import Path
+from string import Template
 
 from tests.store.evaluations import Cluster
 from tests.store.weeks import DAY, HOUR, write_history
 
+from etcdscope.agent.store import summaries
+from etcdscope.agent.store.database import FILE, open_for_writing, rows, transaction
+from etcdscope.agent.views.chart_data import usual_step
 from etcdscope.model.records import replace
-from etcdscope.store import summaries
-from etcdscope.store.database import FILE, open_for_writing, rows, transaction
-from etcdscope.surfaces.view.chart_data import usual_step
-from etcdscope.surfaces.web.history import DEFAULT_POINTS
+from etcdscope.ui.web.history import DEFAULT_POINTS
 
 RELEASE = "c19ed1b7"
 ROOT = Path(__file__).parent.parent
@@ -28,9 +29,9 @@ END = 20_800 * DAY
 # This runs under both versions. It prints CPU seconds and the number of lines.
 _DRAW = """
 import asyncio, pathlib, sys, time
-from etcdscope.store import archive
-from etcdscope.surfaces.view.chart_data import TimeSpan, draw_history
-from etcdscope.surfaces.view.charts import CHARTS
+from etcdscope.$store import archive
+from etcdscope.$views.chart_data import TimeSpan, draw_history
+from etcdscope.$views.charts import CHARTS
 
 async def main(source, directory, *span):
     assert archive.__file__.startswith(source), archive.__file__
@@ -89,7 +90,15 @@ def _migrate(directory: Path) -> None:
 
 
 def _draw(source: Path, directory: Path, seconds: float, step: float) -> tuple[float, int]:
-    command = sys.executable, "-c", _DRAW, *map(str, (source, directory, END - seconds, END, step))
+    is_present = source == ROOT / "src"
+    store, views = ("agent.store", "agent.views") if is_present else ("store", "surfaces.view")
+    program = Template(_DRAW).substitute(store=store, views=views)
+    command = (
+        sys.executable,
+        "-c",
+        program,
+        *map(str, (source, directory, END - seconds, END, step)),
+    )
     environment = os.environ | {"PYTHONPATH": str(source)}
     cpu, lines = subprocess.check_output(command, env=environment).split()
     return float(cpu), int(lines)

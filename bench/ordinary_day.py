@@ -23,8 +23,8 @@ from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
 from bench.markdown import outcome, row, table
+from etcdscope.agent.sinks.notification import Notification
 from etcdscope.model.incident import EventKind
-from etcdscope.sinks.notification import Notification
 
 DAY_SECONDS: Final = 7200
 THREE: Final = ("m1", "m2", "m3")

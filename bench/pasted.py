@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 

@@ -36,21 +36,21 @@ from tests.monitoring_stacks.stores import (
     varint,
 )
 
+from etcdscope.agent.monitoring.scraped import ScrapedEngine
+from etcdscope.agent.sources.prometheus.discovery import TargetDiscovery
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.live import WARM_UP_SECONDS, Poller
+from etcdscope.agent.sources.prometheus.roster import ClusterRoster
+from etcdscope.agent.sources.prometheus.selectors import Scope
 from etcdscope.cli.process.gc_tuning import collect
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
+from etcdscope.clients.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling.profile import FLEET
 from etcdscope.inputs import zstd
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import BACKEND_COMMIT, SCRAPED, SERVER_ID, SERVER_VERSION, WAL_FSYNC
-from etcdscope.monitoring.scraped import ScrapedEngine
-from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.scheduling.profile import FLEET
-from etcdscope.sources.prometheus.discovery import TargetDiscovery
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
-from etcdscope.sources.prometheus.roster import ClusterRoster
-from etcdscope.sources.prometheus.selectors import Scope
 from etcdscope_lab.process_usage import cpu_seconds, resident_mb
 
 HERE = Path(__file__).parents[1]

@@ -20,17 +20,17 @@ from pathlib import Path
 from tests.monitoring_stacks.stores import VICTORIA_METRICS, Paced, database, flush, send
 
 from bench.scraped import INTERVAL, Body, named
+from etcdscope.agent.monitoring.scraped import ScrapedEngine
+from etcdscope.agent.sources.prometheus.discovery import TargetDiscovery
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.live import WARM_UP_SECONDS, Poller
+from etcdscope.agent.sources.prometheus.roster import DISCOVERY_INTERVAL_SECONDS, ClusterRoster
+from etcdscope.agent.sources.prometheus.selectors import Scope
 from etcdscope.cli.process.gc_tuning import collect
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
-from etcdscope.monitoring.scraped import ScrapedEngine
-from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.scheduling.profile import FLEET
-from etcdscope.sources.prometheus.discovery import TargetDiscovery
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
-from etcdscope.sources.prometheus.roster import DISCOVERY_INTERVAL_SECONDS, ClusterRoster
-from etcdscope.sources.prometheus.selectors import Scope
+from etcdscope.clients.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling.profile import FLEET
 from etcdscope_lab.process_usage import cpu_seconds, resident_mb
 
 SECONDS = round(DISCOVERY_INTERVAL_SECONDS) + INTERVAL

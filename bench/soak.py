@@ -40,7 +40,7 @@ from bench.faults.table import FAULTS
 from bench.faults.trial import Schedule, Stand, take_before, warm_up
 from bench.watcher import Line
 from etcdscope import __version__
-from etcdscope.etcd.logs.quantities import parse_go_duration
+from etcdscope.clients.etcd.logs.quantities import parse_go_duration
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.process_usage import (
     MOST_MB_PER_HOUR,

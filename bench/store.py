@@ -16,15 +16,15 @@ from pathlib import Path
 
 from tests.store.evaluations import Cluster
 
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.charts import Wanted
+from etcdscope.agent.store.codec import FrameTally, decode, encode
+from etcdscope.agent.store.database import FILE, open_for_reading
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.recording import Recorder, open_recording
+from etcdscope.agent.store.sampler import SLOT
+from etcdscope.agent.store.settings import StoreSettings
 from etcdscope.model.protocols import Evaluation
-from etcdscope.store.archive import Archive
-from etcdscope.store.charts import Wanted
-from etcdscope.store.codec import FrameTally, decode, encode
-from etcdscope.store.database import FILE, open_for_reading
-from etcdscope.store.history import History
-from etcdscope.store.recording import Recorder, open_recording
-from etcdscope.store.sampler import SLOT
-from etcdscope.store.settings import StoreSettings
 
 C = "10e5e39849dab251"
 Figures = dict[str, float]

@@ -17,7 +17,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from etcdscope.etcd.mvcc import prefix_end
+from etcdscope.clients.etcd.mvcc import prefix_end
 from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find

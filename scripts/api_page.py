@@ -6,7 +6,7 @@ from pathlib import Path
 from string import Template
 from typing import Any
 
-from etcdscope.surfaces.web.routes import BASE
+from etcdscope.ui.web.routes import BASE
 
 ROOT = Path(__file__).parents[1]
 PAGE = ROOT / "docs" / "api.md"

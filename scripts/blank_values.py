@@ -9,11 +9,11 @@ import hashlib
 import sys
 from pathlib import Path
 
-from etcdscope.etcd import mvcc
-from etcdscope.etcd.bolt.file import HASH_BYTES, BoltFile
-from etcdscope.etcd.bolt.pages import HEADER
+from etcdscope.agent.sources.registry.envelopes import detect_encoding
+from etcdscope.clients.etcd import mvcc
+from etcdscope.clients.etcd.bolt.file import HASH_BYTES, BoltFile
+from etcdscope.clients.etcd.bolt.pages import HEADER
 from etcdscope.inputs import zstd
-from etcdscope.sources.registry.envelopes import detect_encoding
 
 # What is kept of a value by how it is stored: just enough to be recognised again.
 _KEPT = {"protobuf": 4, "json": 1, "cbor": 3, "encrypted": 8}

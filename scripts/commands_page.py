@@ -1,4 +1,4 @@
-"""Generates docs/commands.md from the command line's definitions: python -m scripts.commands_page"""
+"""Generates docs/commands.md from the commands' definitions: python -m scripts.commands_page"""
 
 import inspect
 from collections import Counter, defaultdict
@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from cyclopts import App, Argument
 
-from etcdscope.cli.commands import OF_THE_LAB, app, use_docstring
+from etcdscope.cli.command_tree import OF_THE_LAB, app, use_docstring
 from etcdscope.cli.examples import examples_of
 from scripts.site.github_markdown import slug
 

@@ -1,4 +1,4 @@
-"""Compile etcd's interface (src/etcdscope/etcd/proto/*.proto) into the file that we load.
+"""Compile etcd's interface (src/etcdscope/clients/etcd/proto/*.proto) into the file that we load.
 
 `python scripts/compile_proto.py` writes it; with `--check` it only tells whether it is up to date.
 """
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from grpc_tools import protoc  # type: ignore[import-untyped]  # it has no types
 
-PROTO = Path(__file__).parent.parent / "src/etcdscope/etcd/proto"
+PROTO = Path(__file__).parent.parent / "src/etcdscope/clients/etcd/proto"
 COMPILED = PROTO / "descriptors.binpb"
 SOURCES = ("kv.proto", "rpc.proto")
 

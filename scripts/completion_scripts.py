@@ -7,7 +7,7 @@ import json
 import sys
 from typing import get_args
 
-from etcdscope.cli.commands import extend
+from etcdscope.cli.command_tree import extend
 from etcdscope.cli.completion import (
     PACKAGED,
     Scripts,

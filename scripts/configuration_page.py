@@ -6,6 +6,9 @@ from collections.abc import Mapping
 from dataclasses import fields
 from pathlib import Path
 
+from etcdscope.cli.commands.config_schema import Schema, config_schema, properties_of
+from etcdscope.cli.commands.serve_reloading import NEED_RESTART
+from etcdscope.cli.commands.serve_settings import Agent
 from etcdscope.cli.configuration.acceptances import AcceptOptions
 from etcdscope.cli.configuration.file_sd import FileSdOptions
 from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
@@ -13,11 +16,8 @@ from etcdscope.cli.configuration.silences import SilenceOptions
 from etcdscope.cli.configuration.tables import key_of
 from etcdscope.cli.configuration.thresholds import unit_of
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import Agent
-from etcdscope.cli.monitor.reloading import NEED_RESTART
-from etcdscope.cli.setup.config_schema import Schema, config_schema, properties_of
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import Detector
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.detector import Detector
 
 ROOT = Path(__file__).parents[1]
 PAGE = ROOT / "docs" / "configuration.md"

@@ -10,7 +10,7 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 
 from scripts.grafana.boards import BOARDS
 
-FOLDER = Path(__file__).parent.parent / "src/etcdscope/surfaces/grafana"
+FOLDER = Path(__file__).parent.parent / "src/etcdscope/tools/dashboard"
 
 
 # What a mark in the charts says; the SDK does not know these fields.

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.reference import errors
-from etcdscope.surfaces.explain.causes import cause
-from etcdscope.surfaces.explain.page import ManualPage
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import errors
+from etcdscope.tools.explain.causes import cause
+from etcdscope.tools.explain.page import ManualPage
 
 ROOT = Path(__file__).parent.parent
 PAGE = ROOT / "docs/detectors.md"
@@ -135,8 +135,8 @@ def _page() -> Iterator[str]:
         "# What etcdscope finds",
         "",
         (
-            "Generated from the detectors by `make docs`; change them in `src/etcdscope/detect/`,"
-            " not here."
+            "Generated from the detectors by `make docs`; change them in"
+            " `src/etcdscope/core/detect/`, not here."
         ),
         "`etcdscope explain ID` prints such an entry, with the causes and effects of the finding.",
         (

@@ -18,9 +18,9 @@ from playwright.async_api import Page
 from tests.page.common_incidents import CASES, START, Case, Simulated, served, simulate
 from tests.virtual_time import T0
 
+from etcdscope.agent.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.model.public.reshaping import moment
-from etcdscope.sinks.chat_text import fitting_lines, heading_of
-from etcdscope.surfaces.view.handle import ONLY
+from etcdscope.ui.web.handle import ONLY
 from scripts.browser import open_browser
 
 LAPTOP, PHONE = (1440, 900), (390, 844)

@@ -5,9 +5,9 @@ import inspect
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from etcdscope.diagnose.holding.rules import RULES as HOLDING_RULES
-from etcdscope.diagnose.lifecycle import changing, joining, notifying, opening
-from etcdscope.diagnose.policy import ending, starting, updating
+from etcdscope.core.diagnose.holding.rules import RULES as HOLDING_RULES
+from etcdscope.core.diagnose.lifecycle import changing, joining, notifying, opening
+from etcdscope.core.diagnose.policy import ending, starting, updating
 from etcdscope.model.decision import Action
 
 PAGE = Path(__file__).parent.parent / "docs/incident-rules.md"
@@ -17,7 +17,7 @@ Rule = Callable[..., object]
 INTRODUCTION = """\
 # The rules of an incident
 
-`make docs` generates this document from `src/etcdscope/diagnose/`. Each evaluation groups
+`make docs` generates this document from `src/etcdscope/core/diagnose/`. Each evaluation groups
 the findings by their cause, and applies these lists. In each list, the first rule that applies
 decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info.
 [The design notes](contributing/internals.md#incidents) explain the result.

@@ -5,17 +5,17 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
-from etcdscope.model.records import replace
-from etcdscope.model.source import (
-    FLEET_HEARTBEAT_SECONDS,
-    FLEET_SCRAPE_SECONDS,
-    STEADY_SCRAPE_SECONDS,
-    SourceName,
-)
-from etcdscope.scheduling import depth, evaluations, polls
-from etcdscope.scheduling.activity import Activity
-from etcdscope.scheduling.profile import CHECK, FEW_CLUSTERS, FLEET, FLEET_CHECK, SINGLE
-from etcdscope.scheduling.state import (
+from etcdscope.agent.sources.certificates import CertificatesSource
+from etcdscope.agent.sources.members import MembersSource
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.agent.sources.ports import PortsSource
+from etcdscope.agent.sources.probe import ProbeSource
+from etcdscope.agent.sources.raft_status import RaftStatusSource
+from etcdscope.agent.sources.status import WITH_RAFT_STATUS
+from etcdscope.core.scheduling import depth, evaluations, polls
+from etcdscope.core.scheduling.activity import Activity
+from etcdscope.core.scheduling.profile import CHECK, FEW_CLUSTERS, FLEET, FLEET_CHECK, SINGLE
+from etcdscope.core.scheduling.state import (
     SETTLED_AFTER_SECONDS,
     TRANSITIONS,
     TRIAGE_SECONDS,
@@ -24,17 +24,17 @@ from etcdscope.scheduling.state import (
     MemberEvent,
     MemberPace,
 )
-from etcdscope.sources.certificates import CertificatesSource
-from etcdscope.sources.members import MembersSource
-from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.ports import PortsSource
-from etcdscope.sources.probe import ProbeSource
-from etcdscope.sources.raft_status import RaftStatusSource
-from etcdscope.sources.status import WITH_RAFT_STATUS
+from etcdscope.model.records import replace
+from etcdscope.model.source import (
+    FLEET_HEARTBEAT_SECONDS,
+    FLEET_SCRAPE_SECONDS,
+    STEADY_SCRAPE_SECONDS,
+    SourceName,
+)
 
 ROOT = Path(__file__).parent.parent
 PAGE = ROOT / "docs/scheduling.md"
-PACKAGE = ROOT / "src/etcdscope/scheduling/__init__.py"
+PACKAGE = ROOT / "src/etcdscope/core/scheduling/__init__.py"
 ENDPOINT = "member"
 INTERVALS = {
     SourceName.RAFTVARS: RaftStatusSource.schedule,
@@ -59,7 +59,7 @@ SITUATIONS = {
 TEXT = """\
 # When etcdscope polls and evaluates
 
-`make docs` generates this document from the rules in `src/etcdscope/scheduling/`.
+`make docs` generates this document from the rules in `src/etcdscope/core/scheduling/`.
 [The design notes](contributing/internals.md#the-canary-read) explain the canary read, the process
 budget, and the turns for which the polls and evaluations of a fleet may have to wait.
 

@@ -6,9 +6,9 @@ from tests.simulation.run import agent_of
 from tests.simulation.scenario import parse
 from tests.virtual_time import T0
 
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.agent.store.archive import Archive
+from etcdscope.ui.web.handle import ONLY, ClusterHandle
+from etcdscope.ui.web.server import serving
 
 # 06:50:10 UTC on 22 November 2026. The three minutes around QUIET end before it.
 FROZEN, QUIET = T0 + 210, T0 + 70

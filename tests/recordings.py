@@ -46,8 +46,8 @@ class Evidence:
 
     async def _convert_history(self):
         # Their libraries take a second to import, and only a failure needs them.
-        from etcdscope.store.archive import Archive  # noqa: PLC0415
-        from etcdscope.store.recording import Recorder  # noqa: PLC0415
+        from etcdscope.agent.store.archive import Archive  # noqa: PLC0415
+        from etcdscope.agent.store.recording import Recorder  # noqa: PLC0415
 
         async with Archive.open(self.data_dir) as archive:
             for number, cluster in enumerate(await archive.clusters(), 1):

@@ -14,7 +14,7 @@ from tests.deadline import HANG_S
 
 import etcdscope
 from etcdscope import api
-from etcdscope.cli.diagnose.explain_input import explained
+from etcdscope.cli.commands.explain_input import explained
 from etcdscope_lab.cluster import Lab, LabSpec
 
 PAGE = Path(__file__).parents[1] / "docs" / "python.md"
@@ -36,7 +36,9 @@ def test_the_root_exports_the_whole_api():
 
 @pytest.mark.system
 def test_the_command_line_imports_neither_the_api_nor_the_extras():
-    code = "import sys, etcdscope.cli.commands, etcdscope.app.checking; print(*sys.modules)"
+    code = (
+        "import sys, etcdscope.cli.command_tree, etcdscope.tools.check.command; print(*sys.modules)"
+    )
 
     assert {"etcdscope.api", "mcp", "apprise"}.isdisjoint(python(code).split())
 

@@ -10,16 +10,16 @@ from mcp import Client, StdioServerParameters
 from tests.deadline import HANG_S
 from tests.page.fake_agent import FakeAgent, fleet
 
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import serve
-from etcdscope.app.settings import Settings
-from etcdscope.cli.setup.mcp import mcp
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.etcd.http import HttpClient
-from etcdscope.etcd.settings import Access
+from etcdscope.cli.commands.mcp import mcp
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.mcp.clusters import AgentClusters
 from etcdscope.mcp.paging import paged
 from etcdscope.mcp.server import build_server
-from etcdscope.surfaces.tui.attached import AgentClient
+from etcdscope.ui.top.attached import AgentClient
 from etcdscope_lab.cluster import Lab, LabSpec
 
 

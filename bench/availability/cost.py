@@ -22,8 +22,8 @@ from tests.chromium import chromium
 
 from bench.availability.history import CLUSTER_NAME, served, write_story
 from bench.availability.story import DAY, troubled_year
-from etcdscope.store.chunks import LENGTH
-from etcdscope.store.database import FILE, open_for_writing, rows
+from etcdscope.agent.store.chunks import LENGTH
+from etcdscope.agent.store.database import FILE, open_for_writing, rows
 
 # The end of the month, so that all samples are in it.
 NOW = datetime(2026, 12, 31, 23, 0, tzinfo=UTC).timestamp()

@@ -6,6 +6,7 @@ from typing import Final
 
 from bench.availability.samples import SLOW_FSYNC_SECONDS, leader_at
 from bench.availability.story import DAY, HOUR, KEY, NAMES, STEP_SECONDS, Fault, Story
+from etcdscope.agent.store.writer import Batch
 from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.cluster import Role
 from etcdscope.model.cluster_setup import ClusterSetup, SetupMember
@@ -23,7 +24,6 @@ from etcdscope.model.incident import Event, EventKind, Incident, Level, MemberSt
 from etcdscope.model.records import replace
 from etcdscope.model.text.impact import effect_on_all, impact_text
 from etcdscope.model.title import Clause, Title
-from etcdscope.store.writer import Batch
 
 # A backup is saved every day at this time, in UTC.
 BACKUP_AT: Final = 2 * HOUR

@@ -11,24 +11,24 @@ import numpy as np
 from bench.availability.events import batch_of
 from bench.availability.samples import WORDS, DaySamples
 from bench.availability.story import DAY, KEY, NAMES, Story
-from etcdscope.app.report_text import report_text
-from etcdscope.diagnose.step import State
+from etcdscope.agent.store import ledger
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.chunks import LENGTH, Floats, pack
+from etcdscope.agent.store.database import FILE, open_for_writing, transaction
+from etcdscope.agent.store.hours import HOURS_A_DAY, pack_day, summarize
+from etcdscope.agent.store.persisted import AVAILABILITY_TARGET, MEMORY, NAME
+from etcdscope.agent.store.sampler import SeriesKey, is_duration
+from etcdscope.agent.store.samples import NameTable
+from etcdscope.agent.store.settings import StoreSettings
+from etcdscope.agent.store.writer import StoreWriter
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.roster import RosterEntry
 from etcdscope.model.signal import TABLE, Kind
 from etcdscope.model.values.kubernetes import KubernetesUse
-from etcdscope.store import ledger
-from etcdscope.store.archive import Archive
-from etcdscope.store.chunks import LENGTH, Floats, pack
-from etcdscope.store.database import FILE, open_for_writing, transaction
-from etcdscope.store.hours import HOURS_A_DAY, pack_day, summarize
-from etcdscope.store.persisted import AVAILABILITY_TARGET, MEMORY, NAME
-from etcdscope.store.sampler import SeriesKey, is_duration
-from etcdscope.store.samples import NameTable
-from etcdscope.store.settings import StoreSettings
-from etcdscope.store.writer import StoreWriter
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 CLUSTER_NAME = "prod"
 

@@ -7,9 +7,9 @@ from typing import Final
 import numpy as np
 
 from bench.availability.story import DAY, NAMES, Kind, Story
+from etcdscope.agent.store.chunks import Floats
+from etcdscope.agent.store.sampler import SLOT, SeriesKey, bounds_text
 from etcdscope.model import signal as signals
-from etcdscope.store.chunks import Floats
-from etcdscope.store.sampler import SLOT, SeriesKey, bounds_text
 
 READ_SECONDS, FSYNC_SECONDS, SLOW_FSYNC_SECONDS = 0.003, 0.0015, 0.4
 READS_PER_SECOND, WRITES_PER_SECOND = 600.0, 150.0

@@ -10,7 +10,7 @@ import sys
 from itertools import repeat
 from unittest.mock import patch
 
-from etcdscope.app import watching
+from etcdscope.agent.wiring import watching
 from etcdscope.cli import main
 
 if __name__ == "__main__":

@@ -6,10 +6,10 @@ from pathlib import Path
 from bench.faults.facts import Trial
 from bench.faults.observer import NAME, TOLD, notice
 from bench.watcher import Line
-from etcdscope.app.replaying import Replayer
+from etcdscope.agent.store.recording import open_recording
 from etcdscope.model.public.contract import line
 from etcdscope.model.records import replace
-from etcdscope.store.recording import open_recording
+from etcdscope.tools.replay.recorded import Replayer
 
 
 def judged_again(trial: Trial, recordings: Path) -> Trial:

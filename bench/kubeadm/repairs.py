@@ -20,7 +20,7 @@ from typing import Final
 
 from bench.kubeadm.troubles import LOG, SNAPSHOT, TROUBLES, Follow, Trouble
 from etcdscope.model.incident import Step
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 from etcdscope_lab.kubeadm.cluster import KubeadmCluster, kubeadm_cluster
 from etcdscope_lab.kubeadm.node import BALANCER, KubeadmNode
 from etcdscope_lab.programs import find

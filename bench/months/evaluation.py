@@ -6,9 +6,11 @@ from collections.abc import Iterator
 import numpy as np
 
 from bench.months.generator import BEGIN, END, HOUR, MINUTES, Month
-from etcdscope.detect.families.database.forecast import quota_forecast
-from etcdscope.detect.families.database.space import quota_near
-from etcdscope.diagnose.runner import run_detectors
+from etcdscope.agent.sources.past_weeks import baseline_of
+from etcdscope.agent.store.series import reduced
+from etcdscope.core.detect.families.database.forecast import quota_forecast
+from etcdscope.core.detect.families.database.space import quota_near
+from etcdscope.core.diagnose.runner import run_detectors
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding
 from etcdscope.model.signal import (
@@ -19,12 +21,10 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     Signal,
 )
-from etcdscope.model.timeseries.baselines import baseline_of
 from etcdscope.model.timeseries.hourly import SIZE_HOURS, PastHours
 from etcdscope.model.timeseries.series import Columns, Point
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline
-from etcdscope.store.series import reduced
 
 QUOTA = 8.0 * 2**30
 _MEMBERS = (Member("m1", "m1"),)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.random import Generator
 
-from etcdscope.store.chunks import Floats
+from etcdscope.agent.store.chunks import Floats
 
 HOUR, DAY, WEEK = 60, 1440, 10_080
 # The month begins after this many minutes, which a history may or may not have.

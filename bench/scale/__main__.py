@@ -22,7 +22,7 @@ from bench.monitors import HERE
 from bench.scale import agent
 from bench.scale.cluster import PHASE_SECONDS, Cluster, Work, running
 from bench.scale.database import built
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.clients.etcd.errors import EtcdError
 
 ROWS = ("cpu", "load-view", "day", "memory", "latency", "charts")
 MAX_CPU_RATIO, MAX_P99_RATIO, MAX_LOAD_VIEW_RATIO = 13.0, 2.0, 2.0

@@ -14,17 +14,17 @@ from tests.sources.registry.test_source import WELL
 
 from bench.monitors import ETCDSCOPE, process
 from bench.scale.cluster import START_SECONDS, Cluster
-from etcdscope.etcd.call_counts import CallCounts
-from etcdscope.etcd.client import EtcdClient
+from etcdscope.agent.sources.registry.source import SCAN_INTERVAL_SECONDS, RegistrySource
+from etcdscope.clients.etcd.call_counts import CallCounts
+from etcdscope.clients.etcd.client import EtcdClient
 from etcdscope.model.values.keyspace import DAY_SECONDS, REGISTRY_ENDPOINT
-from etcdscope.sources.registry.source import SCAN_INTERVAL_SECONDS, RegistrySource
 from etcdscope_lab.process_usage import peak_mb
 
 # An agent that counts at once and at the pace of the command, instead of for five minutes.
 HURRIED = """
 import sys
 from etcdscope.cli import main
-from etcdscope.sources.registry import source
+from etcdscope.agent.sources.registry import source
 source.FIRST_SCAN_DELAY_SECONDS = 5.0
 source.BACKGROUND_LIMITS = source.replace(source.BACKGROUND_LIMITS, rate=200e6)
 sys.exit(main(sys.argv[1:]))

@@ -14,10 +14,10 @@ from typing import Any
 
 from bench.monitors import ETCDSCOPE
 from bench.scale.database import DELETED_KEYS, DELETED_PREFIX, Database, install
-from etcdscope.etcd.mvcc import prefix_end
+from etcdscope.agent.sources.registry.deleted_keys import KeyComparison
+from etcdscope.agent.sources.registry.reader.member import MemberReader
+from etcdscope.clients.etcd.mvcc import prefix_end
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry.deleted_keys import KeyComparison
-from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab import queries
 from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec

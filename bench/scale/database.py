@@ -19,8 +19,8 @@ import msgspec
 from tests.etcd.bolt.written import Put, branch, leaf, message_of, meta
 
 from bench.changes import field
-from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.bolt.pages import BUCKET, HEADER
+from etcdscope.clients.etcd.bolt.file import BoltFile
+from etcdscope.clients.etcd.bolt.pages import BUCKET, HEADER
 from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
 

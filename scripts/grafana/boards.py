@@ -19,8 +19,8 @@ from grafana_foundation_sdk.models.dashboard import (
 )
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.surfaces.rules.members import MemberQueries, without_replicas
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.tools.rules.members import MemberQueries, without_replicas
 from scripts.grafana.panels import (
     CLUSTER,
     GREEN,

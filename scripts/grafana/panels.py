@@ -25,7 +25,7 @@ from grafana_foundation_sdk.models.dashboard import (
     VariableSort,
 )
 
-from etcdscope.surfaces.rules.alerting import RuleSettings
+from etcdscope.tools.rules.alerting import RuleSettings
 
 SOURCE: Final = DataSourceRef("prometheus", "$datasource")
 IDS: Final = RuleSettings().cluster

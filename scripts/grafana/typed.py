@@ -3,7 +3,7 @@
 import json
 import sys
 
-from etcdscope.surfaces.grafana import BOARDS, board
+from etcdscope.tools.dashboard import BOARDS, board
 
 # In JSON an enum is its string. A data source adds fields of its own to an annotation.
 TYPES = """import type { AnnotationQuery, Dashboard } from "@grafana/schema";

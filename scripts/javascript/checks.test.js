@@ -4,7 +4,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 import { lintErrors, pathOf, typeErrors } from "./checks.js";
 
-const PAGE = pathOf("../../src/etcdscope/surfaces/web/page/");
+const PAGE = pathOf("../../src/etcdscope/ui/web/page/");
 const MISTAKES = [pathOf("mistakes.js")];
 const scripts = readdirSync(PAGE, { recursive: true }).filter((name) => /\.m?js$/.test(name));
 const unchecked = readFileSync(pathOf("unchecked.txt"), "utf8").match(/^[^#\s].*/gm);

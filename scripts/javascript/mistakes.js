@@ -1,6 +1,6 @@
 // Deliberate mistakes, which the checks must report.
 /** @import { VitalSign } from "etcdscope/api" */
-import { html } from "../../src/etcdscope/surfaces/web/page/lib/dom.js";
+import { html } from "../../src/etcdscope/ui/web/page/lib/dom.js";
 
 /** @param {{ sign: VitalSign }} props */
 export function Reason({ sign }) {

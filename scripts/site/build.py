@@ -11,7 +11,7 @@ from scripts.site.contents import HOME, INDEX, Contents
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
-THEME_FILES = (HERE / "site.css", ROOT / "src/etcdscope/surfaces/web/page/icon.svg")
+THEME_FILES = (HERE / "site.css", ROOT / "src/etcdscope/ui/web/page/icon.svg")
 
 
 class BrokenSite(Exception):

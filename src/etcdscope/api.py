@@ -23,10 +23,10 @@ from etcdscope.model.public.contract import (
     VerdictLine,
 )
 from etcdscope.model.records import replace
-from etcdscope.surfaces.explain.objects import ExplainObject
+from etcdscope.tools.explain.objects import ExplainObject
 
 if TYPE_CHECKING:
-    from etcdscope.app.settings import Settings
+    from etcdscope.agent.wiring.settings import Settings
 
 __all__ = [
     "BlindSpotLine",
@@ -109,7 +109,7 @@ async def check_async(
 
 async def check_settings(settings: "Settings", observe: float | None = 0.0) -> CheckObject:
     """Check the cluster of complete settings. This is internal, as the settings are."""
-    from etcdscope.app import checking
+    from etcdscope.tools.check import command as checking
 
     found = await checking.check(settings, observe=observe)
     encoded = contract.check_object(found.verdict, found.incidents, found.blind_spots, found.at)
@@ -151,7 +151,7 @@ def explain(text: str, *, runs_in: str = "") -> ExplainObject | None:
     The text is never taken for a file name. ``runs_in``: the platform for the commands, if the
     text does not show it. Returns None for an unknown name. Errors: SettingsError.
     """
-    from etcdscope.surfaces.explain.answers import answer_text
+    from etcdscope.tools.explain.answers import answer_text
 
     require_type("text", text, str, "a string; decode bytes first")
     page = answer_text(text, _platform(runs_in))
@@ -163,7 +163,7 @@ def _platform(runs_in: str | None) -> str:
         require_type("runs_in", runs_in, str, "the name of a platform")
     if not runs_in:
         return ""
-    from etcdscope.reference import not_a_place
+    from etcdscope.core.reference import not_a_place
 
     if reason := not_a_place(runs_in.lower()):
         raise SettingsError(f"runs_in={reason}")
@@ -171,8 +171,8 @@ def _platform(runs_in: str | None) -> str:
 
 
 def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions) -> "Settings":
-    from etcdscope.app.settings import Settings
-    from etcdscope.etcd.settings import access_from
+    from etcdscope.agent.wiring.settings import Settings
+    from etcdscope.clients.etcd.settings import access_from
 
     if unknown := options.keys() - ConnectionOptions.__optional_keys__:
         raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
@@ -193,7 +193,7 @@ def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions)
     runs_in = _platform(options.get("runs_in"))
     if not in_kubernetes:
         return Settings(access=access, runs_in=runs_in)
-    from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+    from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
 
     kubernetes = KubernetesSettings(
         kubeconfig=optional_path(options.get("kubeconfig")),

@@ -2,7 +2,7 @@
 
 from tests.etcd.servers import status_answer
 
-from etcdscope.etcd.proto import Message, method
+from etcdscope.clients.etcd.proto import Message, method
 
 
 class Member:

@@ -10,10 +10,10 @@ from tests.kubernetes.recorded import PODS
 from tests.kubernetes.server import FakeKubernetes
 from tests.kubernetes.stacked import kubernetes
 
-from etcdscope.app.access import EtcdRoute, route_to
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
-from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.agent.wiring.access import EtcdRoute, route_to
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
 from etcdscope.runtime.clock import SystemClock
 
 pytestmark = pytest.mark.system

@@ -7,7 +7,7 @@ from tests.scenarios.test_check import causes_of, last_page
 from tests.simulation import checking
 from tests.simulation.scenario import named
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.wiring.settings import Settings
 
 pytestmark = pytest.mark.replay
 

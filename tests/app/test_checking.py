@@ -8,15 +8,15 @@ from tests.app.members import Member
 from tests.deadline import HANG_S
 from tests.etcd.servers import free_port, grpc_server
 
-from etcdscope.app import checking
-from etcdscope.app.checking import Checked, check
-from etcdscope.app.settings import Settings
-from etcdscope.diagnose.step import State
-from etcdscope.diagnose.verdict import FIRST_POLLS_SECONDS
-from etcdscope.etcd.proto import Message
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.proto import Message
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.diagnose.verdict import FIRST_POLLS_SECONDS
 from etcdscope.model.source import SourceName
 from etcdscope.runtime.clock import SystemClock
+from etcdscope.tools.check import command as checking
+from etcdscope.tools.check.command import Checked, check
 
 pytestmark = pytest.mark.system  # the agent's own intervals pass
 

@@ -9,12 +9,12 @@ from tests.deadline import HANG_S
 from tests.etcd.servers import serving
 from tests.sources import recorded
 
-from etcdscope.etcd.http import HttpClient
+from etcdscope.agent.sources.exposition import IncrementalParser
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.agent.sources.samples import SeriesCache
+from etcdscope.agent.sources.series import SeriesNames
+from etcdscope.clients.etcd.http import HttpClient
 from etcdscope.model.reading import Failure
-from etcdscope.sources.exposition import IncrementalParser
-from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.samples import SeriesCache
-from etcdscope.sources.series import SeriesNames
 
 pytestmark = pytest.mark.system
 

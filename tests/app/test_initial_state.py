@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from etcdscope.app.initial_state import initial_state
-from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.step import step
+from etcdscope.agent.wiring.initial_state import initial_state
+from etcdscope.core.detect.detector import Detector
+from etcdscope.core.diagnose.step import step
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
 from etcdscope.model.timeseries.window import Window
 

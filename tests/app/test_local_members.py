@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.app.local_members import with_config_file
+from etcdscope.agent.sources.procfs.files import READ_BYTES, Files
 from etcdscope.model.values.start import StartOptions
-from etcdscope.sources.procfs.files import READ_BYTES, Files
+from etcdscope.tools.upgrade.local_members import with_config_file
 
 NAMED = StartOptions({"config-file": "/etc/etcd.yml"})
 

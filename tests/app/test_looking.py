@@ -8,9 +8,9 @@ from tests.app.members import Member
 from tests.deadline import HANG_S
 from tests.etcd.servers import counting, grpc_server
 
-from etcdscope.app.settings import Settings
-from etcdscope.app.watching import open_engine
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.agent.wiring.watching import open_engine
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation
 from etcdscope.runtime.clock import SystemClock

@@ -7,9 +7,9 @@ from tests.detect.windows import NOW, window
 from tests.sources.kubernetes.cadvisor import page
 from tests.sources.kubernetes.test_kubelet import kubelet, read
 
-from etcdscope.app.neighbour_sources import BASELINE_SECONDS, NeighbourSources
-from etcdscope.diagnose.runner import DetectionResult
-from etcdscope.diagnose.step import State
+from etcdscope.agent.wiring.neighbour_sources import BASELINE_SECONDS, NeighbourSources
+from etcdscope.core.diagnose.runner import DetectionResult
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.finding import Finding, Severity, Subject
 from etcdscope.model.records import replace
 

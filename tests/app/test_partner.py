@@ -14,15 +14,15 @@ from tests.sinks.fakes import AT, incident, opened, receiving
 from tests.sinks.pair.network import Network, SimPartner
 from tests.sinks.test_routing import make, receiver, silence
 
+from etcdscope.agent.sinks.pair.partner import AWAY_SECONDS, PartnerError
+from etcdscope.agent.sinks.pair.status import PairCursor
 from etcdscope.app.partner import HttpPartner, without_dns
+from etcdscope.cli.commands.serve_settings import Agent, agent_settings
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import Agent, agent_settings
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
-from etcdscope.sinks.pair.partner import AWAY_SECONDS, PartnerError
-from etcdscope.sinks.pair.status import PairCursor
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.server import serving
 from etcdscope_lab.certificates import Authority
 
 
@@ -111,7 +111,7 @@ async def test_an_agent_that_names_no_version_gets_no_silences(query, status):
 ASK_PARTNER = """
 import asyncio, sys
 from etcdscope.app.partner import HttpPartner
-from etcdscope.sinks.pair.status import PairCursor
+from etcdscope.agent.sinks.pair.status import PairCursor
 asyncio.run(HttpPartner(sys.argv[1], "token").status(PairCursor()))
 """
 

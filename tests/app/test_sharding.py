@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.agent.wiring.share import Share
 from etcdscope.app.sharding import sharded
-from etcdscope.app.share import Share
 from etcdscope.app.supervisor import assignments
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.clients.etcd.settings import Access
 
 NAMES = [f"cluster-{number}" for number in range(300)]
 

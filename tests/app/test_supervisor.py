@@ -5,11 +5,11 @@ import asyncio
 import pytest
 from tests.deadline import until
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.app.settings import Assignment, Settings
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.agent.wiring.settings import Assignment, Settings
 from etcdscope.app.supervisor import WorkerProcess
-from etcdscope.etcd.settings import Access
-from etcdscope.surfaces.federation.agent import RemoteAgent
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.ui.federation.agent import RemoteAgent
 
 pytestmark = pytest.mark.system
 

@@ -6,13 +6,13 @@ import pytest
 from tests.diagnose.upgrade.facts import BACKUP, M1, READY, started
 from tests.surfaces import states
 
-from etcdscope.app.upgrading import with_backup_read, with_deployment
-from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Level, Step
 from etcdscope.model.knowledge.place import platform_from_command
 from etcdscope.model.records import replace
 from etcdscope.model.values.start import StoredMembers
+from etcdscope.tools.upgrade.checks.judge import evaluate_upgrade
+from etcdscope.tools.upgrade.command import with_backup_read, with_deployment
 
 
 @pytest.mark.parametrize(("member", "level"), [(M1, Level.OK), ("abc", Level.CRITICAL)])

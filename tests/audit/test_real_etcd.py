@@ -17,12 +17,12 @@ from tests.audit.hardened import HardenedMember, free_address, issue
 from tests.deadline import HANG_S
 from tests.kubernetes.stacked import kubeconfig
 
-from etcdscope.audit import encryption, host
-from etcdscope.audit.advisories import ADVISORIES
-from etcdscope.audit.rules import RULES
+from etcdscope.agent.sources.registry.reader import old_values
 from etcdscope.cli import main
-from etcdscope.sources.registry.reader import old_values
-from etcdscope.surfaces.audit import schema
+from etcdscope.tools.audit import encryption, host
+from etcdscope.tools.audit.advisories import ADVISORIES
+from etcdscope.tools.audit.rules import RULES
+from etcdscope.tools.audit.text import schema
 
 pytestmark = [pytest.mark.etcd, pytest.mark.skipif(os.getuid() != 0, reason="changes file owners")]
 

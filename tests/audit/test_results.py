@@ -5,16 +5,16 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.audit.advisories import LIST_DATE, assess_version
-from etcdscope.audit.encryption import assess_flags
-from etcdscope.audit.member import MemberAuditor
-from etcdscope.audit.policy import AuditPolicy, skipped_ids
-from etcdscope.audit.report import Assessment, check_of, report_of
-from etcdscope.audit.rules import RULES
-from etcdscope.audit.targets import AuditTarget
 from etcdscope.cli import main
 from etcdscope.model.values.kubernetes import APISERVER, StaticPod
-from etcdscope.surfaces.audit import sarif, text
+from etcdscope.tools.audit.advisories import LIST_DATE, assess_version
+from etcdscope.tools.audit.encryption import assess_flags
+from etcdscope.tools.audit.member import MemberAuditor
+from etcdscope.tools.audit.policy import AuditPolicy, skipped_ids
+from etcdscope.tools.audit.report import Assessment, check_of, report_of
+from etcdscope.tools.audit.rules import RULES
+from etcdscope.tools.audit.targets import AuditTarget
+from etcdscope.tools.audit.text import sarif, text
 
 
 @pytest.mark.parametrize(

@@ -8,14 +8,10 @@ import msgspec
 import pytest
 from tests.detect.windows import NOW, ago, counted, refused, window
 
-from etcdscope.audit.report import Assessment, check_of, report_of, without
-from etcdscope.audit.review.restart import restart_lines
-from etcdscope.audit.review.rules import REVIEW_RULES
-from etcdscope.audit.review.sections import ReviewFacts, review
 from etcdscope.cli import main
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.facts.restart import NEXT_START_ENDPOINT
-from etcdscope.diagnose.step import State
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.facts.restart import NEXT_START_ENDPOINT
+from etcdscope.core.diagnose.step import State
 from etcdscope.model import signal as s
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.records import replace
@@ -23,10 +19,14 @@ from etcdscope.model.restart import RestartOutlook, RestartProblem
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_NODES, KUBERNETES
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline, SlowGrowth
 from etcdscope.model.values.kubernetes import BackupSnapshot, Node, Nodes
-from etcdscope.surfaces.audit import sarif, schema, text
-from etcdscope.surfaces.audit_fleet import audit_line
-from etcdscope.surfaces.view.audit_glance import AuditGlance
-from etcdscope.surfaces.web.exposition import exposition
+from etcdscope.tools.audit.fleet_text import audit_line
+from etcdscope.tools.audit.glance import AuditGlance
+from etcdscope.tools.audit.report import Assessment, check_of, report_of, without
+from etcdscope.tools.audit.review.restart import restart_lines
+from etcdscope.tools.audit.review.rules import REVIEW_RULES
+from etcdscope.tools.audit.review.sections import ReviewFacts, review
+from etcdscope.tools.audit.text import sarif, schema, text
+from etcdscope.ui.web.exposition import exposition
 
 GIB, DAY = 2.0**30, 86_400.0
 MEMBERS = ("m1", "m2", "m3")

@@ -3,8 +3,8 @@ import json
 import jsonschema
 import pytest
 
-from etcdscope.backup.results import schema
 from etcdscope.cli import main
+from etcdscope.tools.backup.results import schema
 
 
 @pytest.fixture

@@ -3,8 +3,8 @@
 import struct
 from collections import defaultdict
 
-from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.bolt.pages import HEADER, IS_BRANCH, IS_FREELIST, LEAF, META, fnv1a
+from etcdscope.clients.etcd.bolt.file import BoltFile
+from etcdscope.clients.etcd.bolt.pages import HEADER, IS_BRANCH, IS_FREELIST, LEAF, META, fnv1a
 
 KINDS = ("meta", "branch", "leaf", "root", "overflow", "freelist")
 FREELIST_FIELD = HEADER.size + 32  # in a meta page; the number of pages follows it

@@ -4,8 +4,8 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from types import SimpleNamespace
 
-from etcdscope.etcd.answers import Status
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.clients.etcd.answers import Status
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure
 

@@ -16,10 +16,10 @@ from tests.backup.test_live import execute
 from tests.backup.test_verify import with_checksum
 from tests.deadline import HANG_S
 
-from etcdscope.backup.results import no_progress
-from etcdscope.backup.verify import check_file
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.tools.backup.results import no_progress
+from etcdscope.tools.backup.verify import check_file
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

@@ -15,16 +15,16 @@ from tests.etcd.servers import free_port, serving
 from tests.haproxy import haproxy
 from tests.versions import CHOSEN, STAGED_SERIES
 
-from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.results import BackupError
-from etcdscope.backup.save import save_snapshot
-from etcdscope.backup.source_member import choose_member
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Access
-from etcdscope.etcd.snapshot_marks import Mark, mark_of
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.clients.etcd.snapshot_marks import Mark, mark_of
 from etcdscope.model.records import replace
 from etcdscope.model.text import formatting
+from etcdscope.tools.backup.directory import BackupDirectory
+from etcdscope.tools.backup.results import BackupError
+from etcdscope.tools.backup.save import save_snapshot
+from etcdscope.tools.backup.source_member import choose_member
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 

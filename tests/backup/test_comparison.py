@@ -5,8 +5,8 @@ from itertools import product
 import pytest
 from tests.backup.simulated import RIGHT, Cluster
 
-from etcdscope.backup.notes import member_notes
-from etcdscope.backup.source_member import choose_member
+from etcdscope.tools.backup.notes import member_notes
+from etcdscope.tools.backup.source_member import choose_member
 
 STATES = {"right": {}, "wrong": {"data": 2}, "short": {"revision": 7}, "away": {"reachable": False}}
 

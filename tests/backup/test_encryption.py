@@ -20,12 +20,12 @@ from tests.e2e.commands import run
 from tests.sources.test_backups import put
 from tests.versions import CHOSEN
 
-from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.rotation import Rotation, RotationPolicy
-from etcdscope.backup.verify import check_file
 from etcdscope.cli import main
 from etcdscope.inputs.age import decrypted, encrypt, read_identities, read_recipients
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.tools.backup.directory import BackupDirectory
+from etcdscope.tools.backup.rotation import Rotation, RotationPolicy
+from etcdscope.tools.backup.verify import check_file
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

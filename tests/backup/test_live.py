@@ -19,18 +19,18 @@ from tests.etcd.bolt.written import Put, history
 from tests.inputs.packings import PACKINGS
 from tests.versions import CHOSEN, STAGED_SERIES
 
-from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.packing import Packing
-from etcdscope.backup.restore import find_programs, restore_and_compare
-from etcdscope.backup.results import BackupError, no_progress
-from etcdscope.backup.s3 import BackupBucket
-from etcdscope.backup.s3_settings import s3_settings
-from etcdscope.backup.save import save_snapshot
-from etcdscope.backup.source_member import choose_member
-from etcdscope.backup.verify import check_file
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.records import replace
+from etcdscope.tools.backup.directory import BackupDirectory
+from etcdscope.tools.backup.packing import Packing
+from etcdscope.tools.backup.results import BackupError, no_progress
+from etcdscope.tools.backup.s3 import BackupBucket
+from etcdscope.tools.backup.s3_settings import s3_settings
+from etcdscope.tools.backup.save import save_snapshot
+from etcdscope.tools.backup.source_member import choose_member
+from etcdscope.tools.backup.trial_restore import find_programs, restore_and_compare
+from etcdscope.tools.backup.verify import check_file
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 from etcdscope_lab.programs import find
@@ -42,7 +42,7 @@ SAVE = ("backup", "save", "--name=prod", "--keep=1", "--json", f"--command-timeo
 # Runs etcdscope, and kills it once 2 MB of the snapshot have arrived.
 KILLED_MIDWAY = """
 import contextlib, os, sys
-from etcdscope.cli.validate import backup
+from etcdscope.cli.commands import backup
 from etcdscope.cli import main
 backup.progress = lambda _: contextlib.nullcontext(lambda n, _: n > 2e6 and os.kill(os.getpid(), 9))
 main(sys.argv[1:])

@@ -4,11 +4,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.naming import snapshot_name
-from etcdscope.backup.retention import expired
-from etcdscope.backup.s3_settings import s3_settings
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.tools.backup.directory import BackupDirectory
+from etcdscope.tools.backup.naming import snapshot_name
+from etcdscope.tools.backup.retention import expired
+from etcdscope.tools.backup.s3_settings import s3_settings
 
 KEYS = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "hunter2"}
 

@@ -9,20 +9,20 @@ from tests.backup.test_verify import database, flipped
 from tests.detect.windows import window
 from tests.etcd.bolt.written import Put, history
 
-from etcdscope.backup.choice import choose_snapshot
-from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.results import BackupError, no_progress
 from etcdscope.cli import main
-from etcdscope.diagnose.restored import restore_checks
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.chosen_snapshot import ChosenSnapshot
+from etcdscope.core.runbooks.connection import UsedConnection
+from etcdscope.core.runbooks.restore import has_own_backups
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.commands.restore import RestoreRequest
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
-from etcdscope.reference import places
-from etcdscope.runbooks.chosen_snapshot import ChosenSnapshot
-from etcdscope.runbooks.connection import UsedConnection
-from etcdscope.runbooks.restore import has_own_backups
-from etcdscope.runbooks.restore_backup import restore_plan
+from etcdscope.tools.backup.choice import choose_snapshot
+from etcdscope.tools.backup.directory import BackupDirectory
+from etcdscope.tools.backup.restoring.confirmation import restore_checks
+from etcdscope.tools.backup.restoring.plan import restore_plan
+from etcdscope.tools.backup.restoring.results import RestoreRequest
+from etcdscope.tools.backup.results import BackupError, no_progress
 
 MEMBERS = tuple(
     MemberFacts(

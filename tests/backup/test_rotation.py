@@ -18,18 +18,18 @@ from tests.backup.test_verify import database, flipped
 from tests.etcd.bolt.written import Put, history
 from tests.sources.test_backups import newest
 
-from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.fitness import SAMPLED_KEYS
-from etcdscope.backup.naming import snapshot_name
-from etcdscope.backup.notes import file_notes
-from etcdscope.backup.packing import PLAIN, Packing
-from etcdscope.backup.results import no_progress
-from etcdscope.backup.rotation import Rotation, RotationPolicy
-from etcdscope.backup.source_member import choose_member
-from etcdscope.backup.verify import check_file
-from etcdscope.etcd.snapshot_marks import Mark, mark_of, suspicion_of
-from etcdscope.etcd.snapshot_summary import summary_name
+from etcdscope.clients.etcd.snapshot_marks import Mark, mark_of, suspicion_of
+from etcdscope.clients.etcd.snapshot_summary import summary_name
 from etcdscope.inputs.errors import FileContentError
+from etcdscope.tools.backup.directory import BackupDirectory
+from etcdscope.tools.backup.fitness import SAMPLED_KEYS
+from etcdscope.tools.backup.naming import snapshot_name
+from etcdscope.tools.backup.notes import file_notes
+from etcdscope.tools.backup.packing import PLAIN, Packing
+from etcdscope.tools.backup.results import no_progress
+from etcdscope.tools.backup.rotation import Rotation, RotationPolicy
+from etcdscope.tools.backup.source_member import choose_member
+from etcdscope.tools.backup.verify import check_file
 
 IDENTITY = x25519.Identity.generate()
 ENCRYPTED = Packing(compress=True, recipients=[IDENTITY.to_public()])

@@ -8,9 +8,9 @@ from threading import Thread
 
 import pytest
 
-from etcdscope.backup.results import BackupError, no_progress
-from etcdscope.backup.s3 import BackupBucket
-from etcdscope.backup.s3_settings import s3_settings
+from etcdscope.tools.backup.results import BackupError, no_progress
+from etcdscope.tools.backup.s3 import BackupBucket
+from etcdscope.tools.backup.s3_settings import s3_settings
 from etcdscope_lab.certificates import Authority
 
 pytestmark = pytest.mark.system

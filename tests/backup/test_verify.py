@@ -13,10 +13,10 @@ from tests.inputs.packings import PACKINGS
 from tests.sources.registry.recorded import HERE, expected
 from tests.sources.test_backups import newest, put
 
+from etcdscope.agent.sources.registry.offline import count_file
 from etcdscope.cli import main
-from etcdscope.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
+from etcdscope.clients.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
 from etcdscope.inputs import zstd
-from etcdscope.sources.registry.offline import count_file
 
 ENTRIES = history([*(Put(b"key-%d" % (n % 9), b"v" * n) for n in range(60)), Put(b"key-0", None)])
 

@@ -4,7 +4,7 @@ import pytest
 from bench.kubeadm.repairs import between
 from bench.kubeadm.troubles import TROUBLES, Trouble
 
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 
 @pytest.mark.parametrize("trouble", [one for one in TROUBLES if one.follow], ids=lambda t: t.id)

@@ -10,7 +10,7 @@ from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
 from tests.undelete.running import PATIENT, SECRET
 
-from etcdscope.surfaces.registry.change_objects import schema
+from etcdscope.tools.registry.change_objects import schema
 
 
 async def changes(*words, code=0):

@@ -5,11 +5,12 @@ from tests.changes.test_summaries import each_second, summary_of
 from tests.detect.windows import NOW, ago, window
 from tests.diagnose.detectors import Following, finding
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.families.kubernetes.scopes import changes_unread, namespace_deleted
-from etcdscope.diagnose.load import READ_CAUSES, WRITE_CAUSES, with_load
-from etcdscope.diagnose.tracks import Track
-from etcdscope.model.commands.changes import CHANGES_ENDPOINT
+from etcdscope.agent.store.facts import made, plain
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.families.kubernetes.scopes import changes_unread, namespace_deleted
+from etcdscope.core.diagnose.load import READ_CAUSES, WRITE_CAUSES, with_load
+from etcdscope.core.diagnose.tracks import Track
+from etcdscope.model.changes.summary import CHANGES_ENDPOINT
 from etcdscope.model.finding import Severity
 from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth
@@ -23,7 +24,6 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.deletion import SCOPES_ENDPOINT, DeletedScope, DeletedScopes
 from etcdscope.model.values.logs import REQUEST_SLOW, LogEvent
-from etcdscope.store.facts import made, plain
 
 SUMMARY = summary_of(each_second(30))
 QUOTA = finding("quota-near")

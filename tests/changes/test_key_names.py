@@ -11,13 +11,13 @@ from tests.deadline import HANG_S
 from tests.sinks.fakes import receiving
 from tests.sources.registry.fakes import Etcd, Time
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.logs.reader import Reader
-from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.commands.change_wording import change_headline
-from etcdscope.model.commands.changes import ChangeQuery
+from etcdscope.agent.sources.registry.live import Scan
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.logs.reader import Reader
+from etcdscope.clients.etcd.mvcc import KeyMetadata
+from etcdscope.model.changes.summary import ChangeQuery
+from etcdscope.model.changes.wording import change_headline
 from etcdscope.model.text.keys import reported_prefix
-from etcdscope.sources.registry.live import Scan
 from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab, LabSpec
 

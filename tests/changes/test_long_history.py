@@ -16,8 +16,8 @@ from tests.e2e.commands import running
 from tests.undelete.running import SECRET, delete_prefix, undelete, undelete_with_hooks
 from tests.undelete.test_plain_etcd import stored
 
-from etcdscope.etcd.bolt import spooled
-from etcdscope.sources.registry.reader.watch_limit import MAX_WATCHED_BYTES
+from etcdscope.agent.sources.registry.reader.watch_limit import MAX_WATCHED_BYTES
+from etcdscope.clients.etcd.bolt import spooled
 from etcdscope_lab.access import caller_of, flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 

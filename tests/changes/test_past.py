@@ -10,7 +10,7 @@ from tests.changes.running import agent
 from tests.deadline import HANG_S
 from tests.undelete.running import delete_prefix, kv, revision_of
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.live]

@@ -13,20 +13,20 @@ from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
 from tests.undelete.running import PATIENT, SECRET, compact, delete_prefix, revision_of, undelete
 
-from etcdscope.app.changes import stored_revisions
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
-from etcdscope.model.commands.changes import ChangeQuery
+from etcdscope.agent.sources.registry.changes import scopes
+from etcdscope.agent.sources.registry.changes.cluster import HistoryScan
+from etcdscope.agent.sources.registry.changes.times import RevisionTimes
+from etcdscope.agent.sources.registry.reader import watch_limit
+from etcdscope.agent.sources.registry.reader.member import MemberReader
+from etcdscope.agent.wiring.changes import stored_revisions
+from etcdscope.clients.etcd.caller import Caller
+from etcdscope.clients.etcd.channel import MAX_RESPONSE_BYTES
+from etcdscope.clients.net.endpoint import parse_endpoint
+from etcdscope.model.changes.summary import ChangeQuery
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry.changes import scopes
-from etcdscope.sources.registry.changes.cluster import HistoryScan
-from etcdscope.sources.registry.changes.times import RevisionTimes
-from etcdscope.sources.registry.reader import watch_limit
-from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab.access import caller_of, flags_of, security_of
 from etcdscope_lab.cluster import Lab, LabSpec
 

@@ -10,20 +10,20 @@ import pytest
 import pytest_asyncio
 from tests.changes.running import agent, load_view
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.commands.change_wording import change_headline
-from etcdscope.model.commands.changes import ChangeQuery
+from etcdscope.agent.sources.registry.changes.cluster import HistoryScan
+from etcdscope.agent.sources.registry.changes.times import RevisionTimes
+from etcdscope.agent.sources.registry.deleted_keys import KeyComparison
+from etcdscope.agent.sources.registry.deletion_history import DeletionSearch
+from etcdscope.agent.sources.registry.reader import old_values
+from etcdscope.agent.sources.registry.reader.events import EventScan
+from etcdscope.agent.sources.registry.reader.member import MemberReader
+from etcdscope.agent.sources.registry.reader.pace import IN_AGENT
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.model.changes.summary import ChangeQuery
+from etcdscope.model.changes.wording import change_headline
 from etcdscope.model.reading import Failure
 from etcdscope.model.values.deletion import DeletedGroup
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry.changes.cluster import HistoryScan
-from etcdscope.sources.registry.changes.times import RevisionTimes
-from etcdscope.sources.registry.deleted_keys import KeyComparison
-from etcdscope.sources.registry.deletion_history import DeletionSearch
-from etcdscope.sources.registry.reader import old_values
-from etcdscope.sources.registry.reader.events import EventScan
-from etcdscope.sources.registry.reader.member import MemberReader
-from etcdscope.sources.registry.reader.pace import IN_AGENT
 from etcdscope_lab.access import caller_of, flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 

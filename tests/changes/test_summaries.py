@@ -9,18 +9,18 @@ import jsonschema
 import pytest
 from tests.etcd.bolt.written import Put, Written, history
 
+from etcdscope.agent.sources.registry.changes import counts, deletions
+from etcdscope.agent.sources.registry.changes.summarizer import ChangeSummarizer
+from etcdscope.agent.sources.registry.changes.times import RevisionTimes
+from etcdscope.agent.sources.registry.reader.change import KeyChange, write_of
 from etcdscope.cli import kubectl, main
-from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.bolt.spooled import SpooledSnapshot
-from etcdscope.etcd.proto import message
-from etcdscope.model.commands.change_wording import change_headline, period_headline
-from etcdscope.model.commands.changes import ChangeQuery
-from etcdscope.model.commands.key_selection import KeySelection
-from etcdscope.sources.registry.changes import counts, deletions
-from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
-from etcdscope.sources.registry.changes.times import RevisionTimes
-from etcdscope.sources.registry.reader.change import KeyChange, write_of
-from etcdscope.surfaces.registry.change_objects import schema
+from etcdscope.clients.etcd.bolt.file import BoltFile
+from etcdscope.clients.etcd.bolt.spooled import SpooledSnapshot
+from etcdscope.clients.etcd.proto import message
+from etcdscope.model.changes.selection import KeySelection
+from etcdscope.model.changes.summary import ChangeQuery
+from etcdscope.model.changes.wording import change_headline, period_headline
+from etcdscope.tools.registry.change_objects import schema
 
 T = 1_700_000_040  # the start of a minute
 KEY = b"/registry/configmaps/shop/a"

@@ -14,9 +14,9 @@ from tests.e2e.commands import run
 from tests.undelete.control_plane import control_plane
 from tests.undelete.running import SECRET, kv, revision_of, save, undelete
 
+from etcdscope.agent.sources.kubernetes.apiserver import _NAMES
+from etcdscope.agent.sources.sums import StreamingParser
 from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
-from etcdscope.sources.kubernetes.apiserver import _NAMES
-from etcdscope.sources.sums import StreamingParser
 from etcdscope_lab.access import flags_of
 
 pytestmark = [

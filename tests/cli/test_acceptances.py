@@ -8,16 +8,16 @@ from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.configuration.warnings import file_warnings
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.verdict import is_unobserved
+from etcdscope.core.diagnose.accepting import mark_accepted, unapplied_acceptances
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.verdict import is_unobserved
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind, Level, Verdict
 from etcdscope.model.public import contract, received
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces.headline import incident_row
+from etcdscope.ui.top.headline import incident_row
 
 START = """[clusters.lab]
 endpoints = "127.0.0.1:2379"

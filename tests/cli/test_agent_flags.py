@@ -8,11 +8,11 @@ from tests.e2e.commands import run
 from tests.surfaces.watching import watched
 
 from etcdscope.cli import main
+from etcdscope.cli.commands.check_agent import MAX_AGE_SECONDS
+from etcdscope.cli.commands.configured_agent import ConfiguredAgent
 from etcdscope.cli.flags.agent_client import DEFAULT_AGENT, AgentFlags
-from etcdscope.cli.monitor.agent_verdicts import MAX_AGE_SECONDS
-from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 
 def configured(tmp_path, text, **flags):

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
+from etcdscope.cli.commands.serve import Agent, agent_settings
+from etcdscope.cli.commands.serve_agents import workers_for
 from etcdscope.cli.configuration.tables import variables_of
 from etcdscope.cli.flags.access import Cluster, Output
-from etcdscope.cli.monitor.agents import workers_for
-from etcdscope.cli.monitor.serve import Agent, agent_settings
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 
 
 def test_agents_and_their_tokens(tmp_path: Path) -> None:

@@ -18,20 +18,20 @@ import pytest
 from tests.deadline import HANG_S
 
 from etcdscope import __version__
-from etcdscope.app.settings import Settings
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.cli import main
+from etcdscope.cli.commands.serve import Agent, Receivers, agent_settings
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import access_of, limits_of, only, settings_of
 from etcdscope.cli.errors import complaint
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.serve import Agent, Receivers, agent_settings
-from etcdscope.etcd.errors import EtcdError, SettingsError
+from etcdscope.clients.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.public.contract import schema
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.receivers.webhook import WebhookOptions
-from etcdscope.surfaces import upgrade
+from etcdscope.tools.upgrade import text as upgrade
 from etcdscope_lab.spec import LabError
 
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("ETCDCTL_")}
@@ -618,7 +618,7 @@ def test_the_help_of_a_command_has_its_exit_codes(command, capsys):
         (
             ["check", "--endpoints", "127.0.0.1:1"],
             ["numpy", "apsw", "etcdscope.inputs.zstd", "aiohttp", "textual",
-             "etcdscope.sinks", "etcdscope.reference", "etcdscope_lab"],
+             "etcdscope.agent.sinks", "etcdscope.core.reference", "etcdscope_lab"],
         ),
     ],
 )  # fmt: skip

@@ -12,23 +12,23 @@ import pytest
 from tests.deadline import until
 from tests.sinks.fakes import FakeClock
 
+from etcdscope.agent.sinks.receivers.mail import EmailOptions
+from etcdscope.agent.wiring.share import balanced
 from etcdscope.app.reloading import ConfigReloader
 from etcdscope.app.scraped_settings import settings_of
-from etcdscope.app.share import balanced
 from etcdscope.app.web import control_of
+from etcdscope.cli.commands.config import check
+from etcdscope.cli.commands.serve_reloading import SettingsLoader
+from etcdscope.cli.commands.serve_settings import NO_FLAGS, agent_settings
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.prometheus import Prometheus
 from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import NO_FLAGS, agent_settings
-from etcdscope.cli.monitor.reloading import SettingsLoader
-from etcdscope.cli.setup.config import check
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.settings import Security
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
-from etcdscope.sinks.receivers.mail import EmailOptions
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.web.server import serving
 
 TWO = """[clusters.a]
 endpoints = [

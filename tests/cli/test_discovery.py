@@ -6,6 +6,11 @@ from pathlib import Path
 import pytest
 import yaml
 
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.persisted import PersistedStates
+from etcdscope.cli.commands.config import check
+from etcdscope.cli.commands.serve_reloading import SettingsLoader
+from etcdscope.cli.commands.serve_settings import NO_FLAGS, agent_settings
 from etcdscope.cli.configuration.discovery import Discovery, discover
 from etcdscope.cli.configuration.file import parse, read
 from etcdscope.cli.configuration.inventory import Inventory, load_inventory
@@ -13,14 +18,9 @@ from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN
 from etcdscope.cli.configuration.renames import identify
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import NO_FLAGS, agent_settings
-from etcdscope.cli.monitor.reloading import SettingsLoader
-from etcdscope.cli.setup.config import check
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.timeseries.window import Window
-from etcdscope.store.history import History
-from etcdscope.store.persisted import PersistedStates
 
 CONFIG, JSON, YAML = Path("etcdscope.toml"), Path("sd/a.json"), Path("sd/b.yml")
 DAY_SECONDS = 86_400
@@ -165,7 +165,7 @@ def test_a_cluster_without_its_password_is_retried_and_stops_no_other(monkeypatc
     loader = SettingsLoader(
         flags, NO_FLAGS, NONE_GIVEN, read(CONFIG), agent_settings(flags)[0], True
     )
-    monkeypatch.setattr("etcdscope.cli.monitor.reloading.RETRY_SECONDS", 0)
+    monkeypatch.setattr("etcdscope.cli.commands.serve_reloading.RETRY_SECONDS", 0)
 
     assert [bool(one.error) for one in loader.load().clusters] == [True, False]
     assert loader.outdated()

@@ -17,7 +17,7 @@ from etcdscope.cli.configuration.file import Configuration
 from etcdscope.cli.configuration.fleet import NamedClusters, fleet_of
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.process.logging_setup import open_log
-from etcdscope.surfaces.fleet_lines import ClusterLine
+from etcdscope.output.terminal.fleet_lines import ClusterLine
 
 SCHEMAS = Path(__file__).parents[2] / "schemas"
 COMMANDS = ["check", "audit", "upgrade --to 3.6"]

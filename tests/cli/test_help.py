@@ -7,7 +7,7 @@ from itertools import takewhile
 import pytest
 
 from etcdscope.cli import main
-from etcdscope.cli.commands import app, extend
+from etcdscope.cli.command_tree import app, extend
 from etcdscope.cli.examples import EXAMPLES, examples_of
 
 

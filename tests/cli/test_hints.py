@@ -1,9 +1,9 @@
 """A command that a message recommends reaches the same cluster."""
 
 from etcdscope.cli import main
-from etcdscope.model.commands.operation import OperationResult, OperationStatus
-from etcdscope.operations.connection_flags import with_connection
-from etcdscope.runbooks.connection import UsedConnection
+from etcdscope.core.runbooks.connection import UsedConnection
+from etcdscope.tools.operations.connection_flags import with_connection
+from etcdscope.tools.operations.results import OperationResult, OperationStatus
 
 
 def test_undelete_without_a_source_repeats_the_connection_but_no_password(capsys):

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from etcdscope import cli
-from etcdscope.app.access import _on_another_loopback
-from etcdscope.cli.commands import COMMANDS, app
+from etcdscope.agent.wiring.access import _on_another_loopback
+from etcdscope.cli.command_tree import COMMANDS, app
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster
 

@@ -6,7 +6,7 @@ import pytest
 
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 
 
 @pytest.fixture(autouse=True)

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from etcdscope.agent.sources.kubernetes import own_node
 from etcdscope.cli import main
-from etcdscope.sources.kubernetes import own_node
 
 LINE = '{"level":"info","ts":"2026-01-01T00:00:00.000Z","msg":"ready to serve client requests"}\n'
 

@@ -7,8 +7,8 @@ from tests.e2e.agents import configured
 from tests.e2e.commands import run
 from tests.e2e.test_on_call import answers
 
+from etcdscope.cli.commands.silence import add
 from etcdscope.cli.configuration.file import parse
-from etcdscope.cli.monitor.silence import add
 from etcdscope.inputs.errors import SettingsError
 
 CLUSTER = "[clusters.prod]\nendpoints = '127.0.0.1:1'\n"

@@ -14,7 +14,7 @@ from tests.inputs.packings import PACKINGS, zipped
 from tests.sources.registry.recorded import HERE, expected, snapshot
 
 from etcdscope.cli import kubectl, main
-from etcdscope.surfaces.registry.objects import schema
+from etcdscope.tools.registry.objects import schema
 
 Printed = pytest.CaptureFixture[str]
 

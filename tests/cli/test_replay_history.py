@@ -11,7 +11,7 @@ from tests.virtual_time import T0
 
 from etcdscope.cli import main
 from etcdscope.model.public.contract import line
-from etcdscope.surfaces.replay import earlier_state, excerpt
+from etcdscope.tools.replay import earlier_state, excerpt
 
 pytestmark = pytest.mark.replay
 

@@ -5,7 +5,7 @@ import pytest
 from scripts.configuration_page import PAGE
 from tests.sinks.services import ROUTING_KEY
 
-from etcdscope.cli.setup.config_routes import routes
+from etcdscope.cli.commands.config_routes import routes
 from etcdscope.inputs.errors import SettingsError
 
 MANUAL = PAGE.with_name("routing.md").read_text()

@@ -4,12 +4,12 @@ import json
 
 import pytest
 
+from etcdscope.agent.sinks.matchers import parse_matchers
+from etcdscope.cli.commands.config import check
+from etcdscope.cli.commands.serve_settings import agent_settings
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.configuration.thresholds import default_thresholds, threshold_warnings
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import agent_settings
-from etcdscope.cli.setup.config import check
-from etcdscope.sinks.matchers import parse_matchers
 
 FLEET = """
 [receivers.all]

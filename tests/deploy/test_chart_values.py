@@ -8,7 +8,7 @@ import yaml
 from tests.deploy.objects import Refused, chart, only, pod, rules_by_account, started
 from tests.kubeadm.manual import blocks
 
-from etcdscope.cli.commands import app
+from etcdscope.cli.command_tree import app
 
 pytestmark = [pytest.mark.etcd, pytest.mark.slow]
 

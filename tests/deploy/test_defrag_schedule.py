@@ -9,7 +9,7 @@ import kubernetes_validate
 import pytest
 from tests.deploy.objects import DEPLOY, Refused, chart, only
 
-from etcdscope.cli.commands import app
+from etcdscope.cli.command_tree import app
 
 pytestmark = pytest.mark.etcd
 ENDPOINTS = ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]

@@ -10,10 +10,10 @@ import yaml
 from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE, ROOT, objects_in, rules_by_account
 
 from etcdscope import __version__
+from etcdscope.agent.sinks.receivers import receivers
+from etcdscope.cli.commands.serve import Agent
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.tables import known
-from etcdscope.cli.monitor.serve import Agent
-from etcdscope.sinks.receivers import receivers
 
 CONFIGURATIONS = sorted(DEPLOY.rglob("etcdscope*.toml"))
 RUNTIME_PINS = ROOT / "requirements/runtime.txt"

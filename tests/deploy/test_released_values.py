@@ -22,7 +22,7 @@ from tests.deploy.objects import (
 )
 from tests.deploy.test_rendered import CONFIG_SECRET, FULL, PAGE, PLAIN, SHARDS
 
-from etcdscope.sources.kubernetes import list_clients
+from etcdscope.agent.sources.kubernetes import list_clients
 
 pytestmark = [pytest.mark.etcd, pytest.mark.slow]
 

@@ -27,14 +27,14 @@ from tests.kubernetes.authorizer import request_of
 from tests.kubernetes.recorded import PODS, RECORDED_AT, healthy
 from tests.kubernetes.stacked import kubernetes
 
+from etcdscope.agent.sources.kubernetes import kubelet
+from etcdscope.agent.sources.kubernetes.list_clients import ListClientsSource
+from etcdscope.agent.sources.kubernetes.opened import Kubernetes
 from etcdscope.cli.configuration.tables import key_of
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
 from etcdscope.model.usage import LISTS_ENDPOINT
-from etcdscope.sources.kubernetes import kubelet
-from etcdscope.sources.kubernetes.list_clients import ListClientsSource
-from etcdscope.sources.kubernetes.opened import Kubernetes
 
 # So long after the recording no lease is renewed, and one is read by itself.
 LATER = 20.0

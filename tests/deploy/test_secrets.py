@@ -19,10 +19,10 @@ from tests.deploy.objects import (
     started,
 )
 
+from etcdscope.cli.commands.serve_settings import Agent
 from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
 from etcdscope.cli.configuration.tables import key_of
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import Agent
 
 pytestmark = pytest.mark.etcd  # runs real programs
 

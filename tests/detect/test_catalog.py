@@ -5,8 +5,8 @@ from string import Formatter
 
 import pytest
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import Detector
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.detector import Detector
 
 BLANKS = frozenset(
     {

@@ -3,9 +3,9 @@
 import pytest
 from tests.detect.windows import ago, found, window
 
-from etcdscope.detect.facts.deletions import compacted_loss, key_drop
-from etcdscope.detect.families.database.deletions import keys_deleted
-from etcdscope.diagnose.placeholders import fill_step, placeholder_values
+from etcdscope.core.detect.facts.deletions import compacted_loss, key_drop
+from etcdscope.core.detect.families.database.deletions import keys_deleted
+from etcdscope.core.diagnose.placeholders import fill_step, placeholder_values
 from etcdscope.model import signal as signals
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.records import replace

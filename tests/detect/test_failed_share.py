@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import NOW, ago, window
 
-from etcdscope.detect.families.workload.clients import errors_rising
-from etcdscope.detect.service.record import advanced_record
+from etcdscope.core.detect.families.workload.clients import errors_rising
+from etcdscope.core.detect.service.record import advanced_record
 from etcdscope.model.disruption import ServiceRecord, Witness
 from etcdscope.model.impact import Total
 from etcdscope.model.persisted import PersistedState

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.windows import NOW, ago, look, refused, timing_out, window
 from tests.disruptions import gap, hidden
 
-from etcdscope.detect.service.record import advanced_record
+from etcdscope.core.detect.service.record import advanced_record
 from etcdscope.model.disruption import Harm, ServiceRecord
 from etcdscope.model.finding import Subject
 from etcdscope.model.persisted import PersistedState

@@ -4,15 +4,15 @@ import pytest
 from tests.detect.families.members.test_process import answers, beside
 from tests.detect.windows import Signals, ago, look, window
 
-from etcdscope.detect.facts.host import (
+from etcdscope.core.detect.facts.host import (
     cpu_evidence,
     disk_evidence,
     host_rate,
     state_evidence,
     throttled_ratio,
 )
-from etcdscope.detect.families.agent.monitor import host_unseen
-from etcdscope.detect.families.members.process import cpu_starved
+from etcdscope.core.detect.families.agent.monitor import host_unseen
+from etcdscope.core.detect.families.members.process import cpu_starved
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.signal import (
     CGROUP_PRESSURE,

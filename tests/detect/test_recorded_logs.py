@@ -5,11 +5,11 @@ from collections.abc import Iterator
 import pytest
 from tests.etcd.logs.recorded import FAULTS, NAMES, NOW, lines
 
-from etcdscope.detect.detector import Detector
-from etcdscope.detect.families.database import files
-from etcdscope.detect.families.links import peers
-from etcdscope.detect.families.workload import requests
-from etcdscope.etcd.logs.reader import Reader, with_member
+from etcdscope.clients.etcd.logs.reader import Reader, with_member
+from etcdscope.core.detect.detector import Detector
+from etcdscope.core.detect.families.database import files
+from etcdscope.core.detect.families.links import peers
+from etcdscope.core.detect.families.workload import requests
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST

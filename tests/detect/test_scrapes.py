@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from tests.detect.windows import NOW, Away, ago, counted, look, window
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.scrape_catalog import AGENT_FAMILIES, required_flags, scrape_detectors
-from etcdscope.diagnose.runner import run_detectors
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.scrape_catalog import AGENT_FAMILIES, required_flags, scrape_detectors
+from etcdscope.core.diagnose.runner import run_detectors
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, ago, window
 
-from etcdscope.detect.service.record import advanced_record
+from etcdscope.core.detect.service.record import advanced_record
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace

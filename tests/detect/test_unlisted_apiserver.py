@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, ago, look, window
 
-from etcdscope.detect.service.apiservers import of_apiservers
+from etcdscope.core.detect.service.apiservers import of_apiservers
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import Subject
 from etcdscope.model.records import replace

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, ago, window
 
-from etcdscope.detect.service.record import advanced_record
+from etcdscope.core.detect.service.record import advanced_record
 from etcdscope.model.disruption import ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER
 from etcdscope.model.records import replace

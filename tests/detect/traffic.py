@@ -3,7 +3,7 @@
 from math import floor, inf
 from random import Random
 
-from etcdscope.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Traffic
+from etcdscope.core.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Traffic
 
 HEARTBEAT_BYTES = 470
 

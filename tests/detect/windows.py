@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from etcdscope.detect.detector import Detector
+from etcdscope.core.detect.detector import Detector
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding
 from etcdscope.model.reading import Failure, Histogram, TargetHealth, Value

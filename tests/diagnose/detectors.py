@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.description import Context
-from etcdscope.diagnose.lifecycle.follow import follow
-from etcdscope.diagnose.lifecycle.state import Tracking
+from etcdscope.core.detect.detector import Detector
+from etcdscope.core.diagnose.description import Context
+from etcdscope.core.diagnose.lifecycle.follow import follow
+from etcdscope.core.diagnose.lifecycle.state import Tracking
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, Incident, Step
 from etcdscope.model.timeseries.window import Window

@@ -4,9 +4,9 @@ from graphlib import CycleError, TopologicalSorter
 
 import pytest
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.causality import Where
-from etcdscope.diagnose.causes import TABLE, explanations_for, subjects_match
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.causality import Where
+from etcdscope.core.diagnose.causes import TABLE, explanations_for, subjects_match
 from etcdscope.model.finding import CLUSTER, Subject
 
 IDS = frozenset(d.id for d in DETECTORS)

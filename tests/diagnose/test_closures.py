@@ -6,18 +6,18 @@ from tests.simulation.run import run_scenario
 from tests.simulation.scenario import named
 from tests.sinks.fakes import incident
 
-from etcdscope.cli.monitor.closing import choose
-from etcdscope.diagnose.closures import NotClosable, new_closure, without_closed
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.tracks import Track
+from etcdscope.agent.sinks import wording
+from etcdscope.cli.commands.silence_close import choose
+from etcdscope.core.diagnose.closures import NotClosable, new_closure, without_closed
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.tracks import Track
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.closure import Closure
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Severity, Subject
 from etcdscope.model.persisted import IdentityChange, PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.values.deletion import KEYS_LOST, LAST_REVISION
-from etcdscope.sinks import wording
-from etcdscope.surfaces.web.fleet_incidents import _row
+from etcdscope.ui.web.fleet_incidents import _row
 
 CLOSURE = Closure(
     cluster="c",

@@ -4,15 +4,15 @@ import pytest
 from tests.detect.families.disks.test_disk import FINE, fsyncs
 from tests.detect.windows import NOW, ago, timing_out, window
 
-from etcdscope.detect.families.disks.disk import wal_fsync_slow
-from etcdscope.detect.families.members.memory_sharing import memory_shared
-from etcdscope.detect.families.members.process import cpu_starved
-from etcdscope.diagnose.culprit import with_reason
-from etcdscope.diagnose.culprit_steps import first_steps, step_values
-from etcdscope.diagnose.placeholders import fill_step
-from etcdscope.diagnose.risks import Redundancy
-from etcdscope.diagnose.titles.wording import title_of
-from etcdscope.masking.masker import Masker
+from etcdscope.agent.sources.consumers import use_observations
+from etcdscope.core.detect.families.disks.disk import wal_fsync_slow
+from etcdscope.core.detect.families.members.memory_sharing import memory_shared
+from etcdscope.core.detect.families.members.process import cpu_starved
+from etcdscope.core.diagnose.culprit import with_reason
+from etcdscope.core.diagnose.culprit_steps import first_steps, step_values
+from etcdscope.core.diagnose.placeholders import fill_step
+from etcdscope.core.diagnose.risks import Redundancy
+from etcdscope.core.diagnose.titles.wording import title_of
 from etcdscope.model import signal as s
 from etcdscope.model.incident import Incident
 from etcdscope.model.protocols import Evaluation
@@ -20,7 +20,7 @@ from etcdscope.model.reading import Reading
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import certainty
 from etcdscope.model.usage import Consumer, ResourceUse, UsageOwner
-from etcdscope.sources.consumers import use_observations
+from etcdscope.tools.replay.masking.masker import Masker
 
 GIB = 2.0**30
 SLOW = fsyncs(ms500=20)

@@ -3,11 +3,14 @@
 import pytest
 from tests.detect.windows import window
 
-from etcdscope.detect.detector import SLOW_PERIOD_SECONDS, detector
-from etcdscope.detect.families.members.security import certificate_expired, certificate_expiring
-from etcdscope.detect.traits import Trait
-from etcdscope.diagnose.kept_runbooks import RENEW_AFTER_SECONDS
-from etcdscope.diagnose.step import State, step
+from etcdscope.core.detect.detector import SLOW_PERIOD_SECONDS, detector
+from etcdscope.core.detect.families.members.security import (
+    certificate_expired,
+    certificate_expiring,
+)
+from etcdscope.core.detect.traits import Trait
+from etcdscope.core.diagnose.kept_runbooks import RENEW_AFTER_SECONDS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.evaluation import Depth, EvaluationScope
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import Step

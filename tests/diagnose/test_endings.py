@@ -4,8 +4,8 @@ import pytest
 from tests.detect.windows import NOW, window
 from tests.sinks.fakes import incident
 
-from etcdscope.diagnose.endings import with_endings
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.endings import with_endings
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.persisted import IdentityChange, PersistedState

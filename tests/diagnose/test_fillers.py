@@ -3,12 +3,12 @@
 import pytest
 from tests.detect.windows import NOW, window
 
-from etcdscope.detect.facts.deletions import KeyDrop, KeyScrape, filler_prefixes
-from etcdscope.diagnose.fillers import updated_fillers
-from etcdscope.diagnose.lifecycle.state import Tracking
-from etcdscope.diagnose.load import with_load
-from etcdscope.diagnose.tracks import Track
-from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeRow, ChangeSummary
+from etcdscope.core.detect.facts.deletions import KeyDrop, KeyScrape, filler_prefixes
+from etcdscope.core.diagnose.fillers import updated_fillers
+from etcdscope.core.diagnose.lifecycle.state import Tracking
+from etcdscope.core.diagnose.load import with_load
+from etcdscope.core.diagnose.tracks import Track
+from etcdscope.model.changes.summary import CHANGES_ENDPOINT, ChangeRow, ChangeSummary
 from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.persisted import PersistedState, QuotaFiller
 from etcdscope.model.records import replace

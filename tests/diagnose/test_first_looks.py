@@ -3,9 +3,9 @@
 import pytest
 from tests.detect.windows import VITAL
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
-from etcdscope.diagnose.verdict import FIRST_POLLS_SECONDS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.core.diagnose.verdict import FIRST_POLLS_SECONDS
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Level
 from etcdscope.model.reading import Failure, Observation, Reading

@@ -3,13 +3,13 @@
 import pytest
 from tests.diagnose.detectors import T
 
-from etcdscope.diagnose.lifecycle.flapping import (
+from etcdscope.core.diagnose.lifecycle.flapping import (
     FLAP_SECONDS,
     MAX_HOLD_SECONDS,
     initial_hold_seconds,
     recent,
 )
-from etcdscope.diagnose.lifecycle.wording import as_flapping
+from etcdscope.core.diagnose.lifecycle.wording import as_flapping
 from etcdscope.model.episode import FaultEpisode, SeenSpan
 from etcdscope.model.finding import Finding, Severity, Subject
 from etcdscope.model.incident import Incident

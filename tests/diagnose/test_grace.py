@@ -3,10 +3,10 @@
 import pytest
 from tests.detect.windows import NOW, ago, refused, window
 
-from etcdscope.detect.families.members.planned import member_stopped
-from etcdscope.diagnose.lifecycle.grace import updated_grace
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.tracks import Track
+from etcdscope.core.detect.families.members.planned import member_stopped
+from etcdscope.core.diagnose.lifecycle.grace import updated_grace
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.tracks import Track
 from etcdscope.model.finding import CLUSTER, SELF, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace

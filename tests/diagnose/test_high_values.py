@@ -5,10 +5,10 @@ from tests.detect.families.disks.test_disk import FINE, fsyncs, healed, stalled
 from tests.detect.windows import ago, counted, window
 from tests.surfaces.states import incident
 
-from etcdscope.detect.families.disks.backend import backend_commit_slow
-from etcdscope.detect.families.disks.disk import wal_fsync_slow
-from etcdscope.diagnose.high_values import high_values
-from etcdscope.diagnose.member_state import member_state
+from etcdscope.core.detect.families.disks.backend import backend_commit_slow
+from etcdscope.core.detect.families.disks.disk import wal_fsync_slow
+from etcdscope.core.diagnose.high_values import high_values
+from etcdscope.core.diagnose.member_state import member_state
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.signal import BACKEND_COMMIT, DB_BYTES, DEFRAG_INFLIGHT, QUOTA_BYTES

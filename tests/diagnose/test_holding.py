@@ -3,11 +3,11 @@
 import pytest
 from tests.detect.windows import NOW, look, refused, timing_out, window
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.holding.rules import present_faults
-from etcdscope.diagnose.lifecycle.phases import Phase
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.tracks import NO_DETECTOR, Track
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.holding.rules import present_faults
+from etcdscope.core.diagnose.lifecycle.phases import Phase
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.tracks import NO_DETECTOR, Track
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure, TargetHealth

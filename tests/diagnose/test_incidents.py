@@ -3,10 +3,10 @@
 import pytest
 from tests.diagnose.detectors import CATALOG, Following, T, detector, finding
 
-from etcdscope.diagnose.description import render_plain_steps
-from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.tracks import FORGET_AFTER_SECONDS
+from etcdscope.core.diagnose.description import render_plain_steps
+from etcdscope.core.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.tracks import FORGET_AFTER_SECONDS
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace

@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.facts.agent_lag import READ_MAX_AGE_SECONDS
-from etcdscope.diagnose.step import State, step
+from etcdscope.agent.store.recording import open_recording
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.facts.agent_lag import READ_MAX_AGE_SECONDS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS
-from etcdscope.store.recording import open_recording
 
 pytestmark = pytest.mark.replay
 

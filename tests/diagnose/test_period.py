@@ -7,15 +7,15 @@ import numpy as np
 import pytest
 from tests.disruptions import errors, gap, lost, slow, stop
 
-from etcdscope.diagnose.period.answer import around, period_answer
-from etcdscope.diagnose.period.facts import Stored
-from etcdscope.diagnose.period.lines import LineKey, Measured, SampleLines, increases
-from etcdscope.diagnose.period.times import Times
+from etcdscope.agent.views.period_lines import NO_LINES
+from etcdscope.core.diagnose.period.answer import around, period_answer
+from etcdscope.core.diagnose.period.facts import Stored
+from etcdscope.core.diagnose.period.lines import LineKey, Measured, SampleLines, increases
+from etcdscope.core.diagnose.period.times import Times
 from etcdscope.model.disruption import Harm, ServiceRecord, Witness
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
-from etcdscope.surfaces.view.period_lines import NO_LINES
 
 PERIOD, END = (300, 480), 900
 MEMBERS = ("m1", "m2", "m3")

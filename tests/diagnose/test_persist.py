@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.persist import persist
-from etcdscope.diagnose.step import State, step
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.persist import persist
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.cluster import Certificate, Member, MemberList
 from etcdscope.model.persisted import UNSEEN, IdentityChange, PersistedState
 from etcdscope.model.reading import Observation, Reading

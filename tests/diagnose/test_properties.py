@@ -8,11 +8,11 @@ from random import Random
 import pytest
 from tests.diagnose.detectors import CONTEXT, NAMES, T
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.causes import DISTURBING, EPISODIC, SYMPTOMS, explanations_for
-from etcdscope.diagnose.lifecycle.flapping import MAX_HOLD_SECONDS
-from etcdscope.diagnose.lifecycle.follow import follow
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.causes import DISTURBING, EPISODIC, SYMPTOMS, explanations_for
+from etcdscope.core.diagnose.lifecycle.flapping import MAX_HOLD_SECONDS
+from etcdscope.core.diagnose.lifecycle.follow import follow
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.records import replace
 

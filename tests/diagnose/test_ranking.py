@@ -2,7 +2,8 @@
 
 from tests.diagnose.detectors import finding
 
-from etcdscope.diagnose.ranking import MAX_ALTERNATIVES, MIN_CONFIDENCE, rank_alternatives
+from etcdscope.core.diagnose.ranking import MAX_ALTERNATIVES, MIN_CONFIDENCE, rank_alternatives
+from etcdscope.core.reference.lookalikes import next_test
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -12,7 +13,6 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.reference.lookalikes import next_test
 
 LINK = Subject.link("a1", "a3")
 LOST_PACKETS = Evidence("replication_delay", 2.0, "s", member="a1", says="in bursts")

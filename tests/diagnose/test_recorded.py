@@ -9,10 +9,10 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from etcdscope.app.replaying import Replayer
+from etcdscope.agent.store.recording import open_recording
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.incident import EventKind
-from etcdscope.store.recording import open_recording
+from etcdscope.tools.replay.recorded import Replayer
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "incidents"
 # For each incident that pages, its causes in turn.

@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import NOW, Signals, after_absence, ago, was_away, window
 
-from etcdscope.detect.status.absence import RECOVERY_STABLE_SECONDS
-from etcdscope.diagnose.holding.recovery import recovering_members
+from etcdscope.core.detect.status.absence import RECOVERY_STABLE_SECONDS
+from etcdscope.core.diagnose.holding.recovery import recovering_members
 from etcdscope.model.signal import PROGRESS_MATCH, PROPOSALS_FAILED, RAFT_LEAD, RAFT_STATE
 from etcdscope.model.status import MemberAbsence
 

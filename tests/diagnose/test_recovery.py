@@ -3,19 +3,19 @@
 import pytest
 from tests.diagnose.detectors import CATALOG, CONTEXT, Following, T, detector, finding, lines
 
-from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS, is_recurrence
-from etcdscope.diagnose.lifecycle.follow import follow
-from etcdscope.diagnose.lifecycle.joining import RULES, seconds_since_cause
-from etcdscope.diagnose.lifecycle.rules import (
+from etcdscope.core.diagnose.lifecycle.flapping import FLAP_SECONDS, is_recurrence
+from etcdscope.core.diagnose.lifecycle.follow import follow
+from etcdscope.core.diagnose.lifecycle.joining import RULES, seconds_since_cause
+from etcdscope.core.diagnose.lifecycle.rules import (
     RECONNECT_SECONDS,
     RECOVERY_SECONDS,
     Case,
     RuleInputs,
     decide,
 )
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.lifecycle.wording import as_worsened
-from etcdscope.diagnose.tracks import Group, Track
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.lifecycle.wording import as_worsened
+from etcdscope.core.diagnose.tracks import Group, Track
 from etcdscope.model.decision import Action
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident

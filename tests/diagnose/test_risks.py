@@ -5,9 +5,9 @@ import re
 import pytest
 from tests.detect.windows import NOW, Signals, ago, window
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.risks import risks
-from etcdscope.diagnose.verdict import verdict
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.risks import risks
+from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Level
 from etcdscope.model.reading import TargetHealth

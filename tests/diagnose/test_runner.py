@@ -5,9 +5,9 @@ from collections.abc import Iterator
 import pytest
 from tests.detect.windows import ago, window
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import Detector, detector
-from etcdscope.diagnose.runner import DETECTOR_FAILED, run_detectors
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.detector import Detector, detector
+from etcdscope.core.diagnose.runner import DETECTOR_FAILED, run_detectors
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.signal import ACTIVE_PEERS, DB_BYTES

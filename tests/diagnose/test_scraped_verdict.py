@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import VITAL, window
 
-from etcdscope.diagnose.verdict import verdict
+from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     GRPC_HANDLED,

@@ -17,11 +17,14 @@ from tests.detect.windows import Signals, found, window
 from tests.simulation.run import events_of
 from tests.simulation.scenario import parse
 
-from etcdscope.detect.families.consensus.membership import member_list_stale, membership_diverged
-from etcdscope.detect.families.consensus.raft import read_index_slow, snapshot_storm
-from etcdscope.detect.families.database.copies import member_id_duplicate
-from etcdscope.detect.families.database.history import compaction_stalled
-from etcdscope.detect.families.links.latency import link_slow, rtt_metric_misleading
+from etcdscope.core.detect.families.consensus.membership import (
+    member_list_stale,
+    membership_diverged,
+)
+from etcdscope.core.detect.families.consensus.raft import read_index_slow, snapshot_storm
+from etcdscope.core.detect.families.database.copies import member_id_duplicate
+from etcdscope.core.detect.families.database.history import compaction_stalled
+from etcdscope.core.detect.families.links.latency import link_slow, rtt_metric_misleading
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import EventKind
 

@@ -17,25 +17,25 @@ from tests.diagnose.detectors import Following, finding
 from tests.diagnose.nodes import INIT_PID, PLATFORMS, UNHEARD_OF, harmed_by, nodes
 from tests.sources.test_neighbours import MIB, Machine
 
-from etcdscope.detect.facts.shortage import (
+from etcdscope.agent.sources.cadvisor import NodeSample, NodeUsage
+from etcdscope.agent.sources.kubernetes.list_clients import _owner as client_of
+from etcdscope.agent.sources.kubernetes.list_clients import parse_lists
+from etcdscope.core.detect.facts.shortage import (
     cpu_shortage,
     disk_shortage,
     list_shortage,
     memory_shortage,
 )
-from etcdscope.diagnose.culprit_steps import first_steps, step_values
-from etcdscope.diagnose.load import with_load
-from etcdscope.diagnose.tracks import Track
+from etcdscope.core.diagnose.culprit_steps import first_steps, step_values
+from etcdscope.core.diagnose.load import with_load
+from etcdscope.core.diagnose.tracks import Track
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.incidents import cause_runbook
 from etcdscope.model import signal as s
-from etcdscope.model.commands.changes import CHANGES_ENDPOINT
+from etcdscope.model.changes.summary import CHANGES_ENDPOINT
 from etcdscope.model.culprit import ResourceShortage, ShortageReason
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.usage import LISTS_ENDPOINT, Consumer, ResourceUse, UsageOwner
-from etcdscope.reference import places
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.sources.cadvisor import NodeSample, NodeUsage
-from etcdscope.sources.kubernetes.list_clients import _owner as client_of
-from etcdscope.sources.kubernetes.list_clients import parse_lists
 
 SHORTAGES = {"cpu": cpu_shortage, "disk": disk_shortage, "memory": memory_shortage}
 resources = st.sampled_from([*SHORTAGES])

@@ -14,14 +14,16 @@ from tests.simulation.run import readings_of
 from tests.simulation.scenario import ScenarioEvent, parse
 from tests.virtual_time import T0
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import detector
-from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS
-from etcdscope.diagnose.step import (
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.detector import detector
+from etcdscope.core.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS
+from etcdscope.core.diagnose.step import (
     BLIND_SPOT_DELAY_SECONDS,
     State,
     step,
 )
+from etcdscope.core.runbooks.incidents import fit_to
+from etcdscope.core.scheduling.profile import SINGLE
 from etcdscope.model.cluster import Alarm, Member, MemberList
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
@@ -37,8 +39,6 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.runbooks.incidents import fit_to
-from etcdscope.scheduling.profile import SINGLE
 
 Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]
 
@@ -47,7 +47,9 @@ def swept(*events: ScenarioEvent, seconds: float) -> Sweeps:
     """Return the agent's readings of three members with these events, in ticks of equal length."""
     end = seconds + SINGLE.detector_interval  # readings are recorded only with their evaluation
     scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{end}s end"), events=events)
-    with patch("etcdscope.app.watching.HeartbeatSource", lambda _: None):  # as if it were shown
+    with patch(
+        "etcdscope.agent.wiring.watching.HeartbeatSource", lambda _: None
+    ):  # as if it were shown
         polled = readings_of(scenario)
     readings = sorted(polled, key=lambda reading: reading.ended)
     ticks = (T0 + SINGLE.tick * (number + 1) for number in range(round(seconds / SINGLE.tick)))

@@ -6,10 +6,10 @@ import pytest
 from tests.simulation.wording_rules import CUT, JARGON, PRESENT_TENSE
 from tests.sinks.fakes import incident
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.risks import Redundancy
-from etcdscope.diagnose.titles.causes import TITLES
-from etcdscope.diagnose.titles.wording import in_retrospect, title_of, with_present_effect
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.risks import Redundancy
+from etcdscope.core.diagnose.titles.causes import TITLES
+from etcdscope.core.diagnose.titles.wording import in_retrospect, title_of, with_present_effect
 from etcdscope.model.disruption import KUBERNETES_API, Disruption, Harm, Requests, Witness
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.records import replace

@@ -7,11 +7,11 @@ from tests.detect.families.kubernetes.test_storage import WITHOUT_ETCD, control_
 from tests.detect.families.members.test_process import answers
 from tests.detect.windows import NOW, ago, window
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.families.database.data import TWO_ROUNDS_SECONDS
-from etcdscope.detect.inquiry import DIAGNOSIS_SECONDS, LOOK_SECONDS, Inquiry
-from etcdscope.diagnose.step import State
-from etcdscope.diagnose.undecided import UNSERVED_SECONDS, undecided_until
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.families.database.data import TWO_ROUNDS_SECONDS
+from etcdscope.core.detect.inquiry import DIAGNOSIS_SECONDS, LOOK_SECONDS, Inquiry
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.diagnose.undecided import UNSERVED_SECONDS, undecided_until
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, POD_POLL_INTERVAL, PROPOSALS_PENDING
 from etcdscope.model.signal_kubernetes import APISERVER_HEALTH

@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import look, timing_out, window
 
-from etcdscope.detect.families.consensus.quorum import quorum_lost
-from etcdscope.diagnose.verdict import verdict
+from etcdscope.core.detect.families.consensus.quorum import quorum_lost
+from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.finding import Severity
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (

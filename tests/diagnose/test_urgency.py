@@ -4,16 +4,16 @@ import random
 
 from tests.sinks.fakes import AT, incident
 
-from etcdscope.diagnose.sentence import most_serious, of_outage
-from etcdscope.diagnose.urgency import by_urgency
+from etcdscope.agent.views.incident_lines import incident_line
+from etcdscope.core.diagnose.sentence import most_serious, of_outage
+from etcdscope.core.diagnose.urgency import by_urgency
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level, Verdict
 from etcdscope.model.public import contract
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces.tui.attached import _updated
-from etcdscope.surfaces.tui.timeline import Timeline
-from etcdscope.surfaces.view.incident_lines import incident_line
+from etcdscope.ui.top.attached import _updated
+from etcdscope.ui.top.timeline import Timeline
 
 
 def of(cause, severity, **changes):

@@ -3,11 +3,11 @@
 import pytest
 from tests.detect.windows import VITAL, Away, ago, look, refused, timing_out, window
 
-from etcdscope.detect.status.cluster import voters_agree
-from etcdscope.detect.status.voters import voters
-from etcdscope.diagnose.lifecycle.phases import Phase
-from etcdscope.diagnose.lifecycle.state import OpenIncident
-from etcdscope.diagnose.verdict import verdict
+from etcdscope.core.detect.status.cluster import voters_agree
+from etcdscope.core.detect.status.voters import voters
+from etcdscope.core.diagnose.lifecycle.phases import Phase
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident
+from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Incident, Level
 from etcdscope.model.reading import Failure

@@ -5,9 +5,9 @@ from itertools import combinations
 import pytest
 from tests.detect.windows import VITAL, look, refused, timing_out, window
 
-from etcdscope.detect.families.consensus.quorum import quorum_lost
-from etcdscope.diagnose.lifecycle.episodes import fault_age
-from etcdscope.diagnose.verdict import verdict
+from etcdscope.core.detect.families.consensus.quorum import quorum_lost
+from etcdscope.core.diagnose.lifecycle.episodes import fault_age
+from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.reading import Failure

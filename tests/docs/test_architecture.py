@@ -9,7 +9,7 @@ import pytest
 ROOT = Path(__file__).parents[2]
 MAP = ROOT / "ARCHITECTURE.md"
 PACKAGE = ROOT / "src" / "etcdscope"
-# Code that has a slash in it or ends like a file: `detect/catalog.py`, `tests/scenarios/`.
+# Code that has a slash in it or ends like a file: `core/detect/catalog.py`, `tests/scenarios/`.
 _PATH = re.compile(r"`([\w.*<>-]+(?:/[\w.*<>-]*)+|[\w-]+\.(?:py|toml|md|txt))`")
 ROOMS = sorted(p.name for p in PACKAGE.iterdir() if p.is_dir() and (p / "__init__.py").exists())
 HALLS = sorted(p.name for p in PACKAGE.glob("*.py") if not p.name.startswith("__"))
@@ -59,9 +59,9 @@ def test_one_public_class_name_stands_for_one_thing() -> None:
 
 
 def test_no_detector_handles_the_scrape_interval_or_the_agents_lag_itself() -> None:
-    """``detect/observed.py`` and ``model/timeseries/measurements.py`` do that for all of them."""
+    """``core/detect/observed.py`` and ``model/timeseries/measurements.py`` do that for all."""
     own = re.compile(r"window\.interval|(scrape|poll)_interval|agent_lag|LOOP_LAG", re.IGNORECASE)
-    families = (PACKAGE / "detect/families").rglob("*.py")
+    families = (PACKAGE / "core/detect/families").rglob("*.py")
 
     found = {p.name for p in families if p.parent.name != "agent" and own.search(p.read_text())}
 

@@ -5,8 +5,8 @@ import pytest
 from jsonschema import Draft7Validator
 from scripts.configuration_page import PAGE, SCHEMA, page, schema
 
-from etcdscope.cli.setup.config import check
-from etcdscope.cli.setup.config_schema import config_schema
+from etcdscope.cli.commands.config import check
+from etcdscope.cli.commands.config_schema import config_schema
 
 
 def test_the_page_and_the_schema_are_current():

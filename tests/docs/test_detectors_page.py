@@ -2,7 +2,7 @@
 
 from scripts.detectors_page import CHAPTERS, PAGE, page, released
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
 
 
 def test_the_page_of_detectors_is_up_to_date() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from scripts import commands_page
 
-from etcdscope.cli.commands import app, extend
+from etcdscope.cli.command_tree import app, extend
 
 ROOT = Path(__file__).parents[2]
 MANUAL = sorted(ROOT.glob("docs/**/*.md"))
@@ -31,10 +31,11 @@ def commands(page):
 @each_page
 def test_named_files_and_modules_exist(page):
     text = page.read_text()
-    paths = re.findall(r"`((?:src|tests|bench|deploy|lab|tools|docs)/[\w./-]+)`", text)
-    modules = re.findall(r"python -m ((?:bench|tests|tools)\.[\w.]+\w)", text)
+    paths = re.findall(r"`((?:src|tests|bench|deploy|lab|scripts|tools|docs)/[\w./-]+)`", text)
+    modules = re.findall(r"python -m ((?:bench|tests|scripts)\.[\w.]+\w)", text)
 
-    assert [path for path in paths if not (ROOT / path).exists()] == []
+    bases = ROOT, ROOT / "src/etcdscope"
+    assert [path for path in paths if not any((base / path).exists() for base in bases)] == []
     assert [module for module in modules if not find_spec(module)] == []
 
 

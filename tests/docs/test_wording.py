@@ -69,7 +69,7 @@ def test_the_readme_the_help_and_the_causes(name):
 def test_the_reference():
     found = [
         (path.name, text)
-        for path in (PACKAGE / "reference").rglob("*.toml")
+        for path in (PACKAGE / "core/reference").rglob("*.toml")
         if retired_words(source := path.read_text())
         for text in sentences(tomllib.loads(source))
         if retired_words(text)

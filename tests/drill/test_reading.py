@@ -6,8 +6,8 @@ from tests.sinks.fakes import AT, incident
 
 from etcdscope.model.incident import Level, Step, Verdict
 from etcdscope.model.records import replace
-from etcdscope.surfaces import brief
-from etcdscope.surfaces.text import check
+from etcdscope.output.terminal.text import check
+from etcdscope.tools.check import text as brief
 
 LONG = "Do this" + ", and then some more" * 9 + "."
 LOST = "Only if its disk is lost, replace the member."

@@ -5,9 +5,9 @@ import time
 import numpy as np
 from tests.lab.looks import eventually
 
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.sampler import SLOT
 from etcdscope.model.signal import DB_BYTES
-from etcdscope.store.archive import Archive
-from etcdscope.store.sampler import SLOT
 
 
 async def until_stored(data_dir, incident, *, closed=False):

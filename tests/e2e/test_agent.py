@@ -12,10 +12,10 @@ from tests.e2e.agents import Agent, Receiver, agent
 from tests.e2e.commands import assert_pages, run
 from tests.e2e.history import until_stored
 
+from etcdscope.agent.sinks.receivers.webhook import schema as webhook_schema
+from etcdscope.agent.store.archive import Archive
 from etcdscope.model.incident import EventKind
 from etcdscope.model.public.contract import schema
-from etcdscope.sinks.receivers.webhook import schema as webhook_schema
-from etcdscope.store.archive import Archive
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.system

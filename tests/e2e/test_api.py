@@ -16,7 +16,7 @@ from tests.e2e.agents import Agent, agent, configured, heard
 from tests.e2e.commands import assert_pages, run, stop
 from tests.e2e.history import until_sampled, until_stored
 
-from etcdscope.surfaces.view.charts import BY_ID
+from etcdscope.agent.views.charts import BY_ID
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
 pytestmark = pytest.mark.system

@@ -9,7 +9,7 @@ from tests.deadline import HANG_S
 from tests.e2e.agents import agent
 from tests.e2e.commands import run, running
 
-from etcdscope.surfaces.bench.sentences import schema
+from etcdscope.tools.bench.sentences import schema
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import after, encoded
 

@@ -14,7 +14,7 @@ from tests.deadline import HANG_S, until
 from tests.e2e.agents import configured
 from tests.e2e.test_on_call import answers, cluster
 
-from etcdscope.sinks.bursts import WAITS_SECONDS
+from etcdscope.agent.sinks.bursts import WAITS_SECONDS
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]

@@ -8,9 +8,9 @@ from tests.e2e.commands import run
 from tests.haproxy import haproxy
 from tests.versions import CHOSEN
 
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Access
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

@@ -14,9 +14,9 @@ from tests.kubernetes.server import TOKEN
 from tests.kubernetes.stacked import authority, kubeconfig
 from tests.sinks.fakes import receiving
 
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.kubeconfig import of_files
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.kubeconfig import of_files
 from etcdscope_lab.certificates import Authority
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.programs import find

@@ -14,7 +14,7 @@ from tests.e2e.commands import ENVIRONMENT, PROGRAM, Ran, run
 from tests.e2e.terminals import Glass, terminal
 from tests.etcd.servers import grpc_server
 
-from etcdscope.etcd.proto import Message, method
+from etcdscope.clients.etcd.proto import Message, method
 
 pytestmark = pytest.mark.system
 

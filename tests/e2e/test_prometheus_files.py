@@ -13,9 +13,9 @@ from tests.deadline import HANG_S
 from tests.e2e.prometheus import prometheus, query
 from tests.kubernetes import recorded
 
-from etcdscope.surfaces import grafana
-from etcdscope.surfaces.rules.alerting import RuleSettings, inhibitions
-from etcdscope.surfaces.rules.formats import formatted
+from etcdscope.tools import dashboard as grafana
+from etcdscope.tools.rules.alerting import RuleSettings, inhibitions
+from etcdscope.tools.rules.formats import formatted
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [

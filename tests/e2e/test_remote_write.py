@@ -17,8 +17,8 @@ from tests.e2e.agents import agent, configured
 from tests.e2e.commands import assert_pages
 from tests.e2e.prometheus import prometheus, query, samples
 
-from etcdscope.store.remote_write import _message
-from etcdscope.surfaces import grafana
+from etcdscope.agent.store.remote_write import _message
+from etcdscope.tools import dashboard as grafana
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.system, pytest.mark.etcd]

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.agents import agent
 from tests.e2e.commands import Ran, assert_pages, run, running
 
-from etcdscope.store.recording import open_recording
+from etcdscope.agent.store.recording import open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.system

@@ -20,7 +20,7 @@ from tests.kubernetes.recorded import PODS
 from tests.kubernetes.server import FakeKubernetes
 from tests.kubernetes.stacked import flags, kubelets, kubernetes, only_in_pods, outside_of_pods
 
-from etcdscope.etcd.http import HttpClient
+from etcdscope.clients.etcd.http import HttpClient
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.programs import find
 

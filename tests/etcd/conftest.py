@@ -15,7 +15,7 @@ import pytest
 from tests.deadline import HANG_S
 from tests.etcd.servers import free_port
 
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.settings import Security
 from etcdscope_lab.certificates import Authority, Certificates
 
 DAY = timedelta(days=1)

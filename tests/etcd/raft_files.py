@@ -2,8 +2,8 @@
 
 import google_crc32c
 
-from etcdscope.etcd.disk_messages import message_class, parse
-from etcdscope.etcd.wal import RecordType
+from etcdscope.clients.etcd.disk_messages import message_class, parse
+from etcdscope.clients.etcd.wal import RecordType
 
 TERM = 2
 

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 
 import grpc.aio
 
-from etcdscope.etcd.proto import Message, method
+from etcdscope.clients.etcd.proto import Message, method
 
 Talk = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 

@@ -13,17 +13,17 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from tests.deadline import HANG_S
 from tests.etcd.servers import hang, saying, serving
 
+from etcdscope.agent.sources.pages import UrlTemplates, page_url
 from etcdscope.cli.configuration.settings import access_of
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.discovery import endpoints
-from etcdscope.etcd.errors import EtcdError, SettingsError
-from etcdscope.etcd.settings import Security
-from etcdscope.etcd.tls import client_context
-from etcdscope.etcd.triage import diagnose_connection
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.discovery import endpoints
+from etcdscope.clients.etcd.errors import EtcdError, SettingsError
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.etcd.tls import client_context
+from etcdscope.clients.etcd.triage import diagnose_connection
+from etcdscope.clients.net.endpoint import Endpoint
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import Endpoint
-from etcdscope.sources.pages import UrlTemplates, page_url
 
 
 def access(**flags):

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from google.protobuf.json_format import ParseDict
 
-from etcdscope.etcd import answers
-from etcdscope.etcd.proto import Message, message
+from etcdscope.clients.etcd import answers
+from etcdscope.clients.etcd.proto import Message, message
 
 RECORDED = Path(__file__).parent.parent / "recorded" / "grpc"
 VERSIONS = ["3.4.23", "3.5.30", "3.6.14", "3.7.1"]

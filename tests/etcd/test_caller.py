@@ -14,11 +14,11 @@ from tests.deadline import HANG_S
 from tests.etcd.conftest import Pki, security
 from tests.etcd.servers import free_port, grpc_server, status_answer
 
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.proto import Message, method
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.caller import Caller
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.proto import Message, method
+from etcdscope.clients.etcd.settings import Security
 from etcdscope.model.reading import Failure
 
 STATUS = ("Maintenance", "Status")

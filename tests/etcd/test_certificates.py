@@ -7,9 +7,9 @@ from tests.etcd.conftest import Pki, security
 from tests.etcd.servers import close_at_once, free_port, html, serving
 from tests.etcd.test_failures import server_context
 
-from etcdscope.etcd.certificates import own_certificate, presented_certificate
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.certificates import own_certificate, presented_certificate
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Security
 from etcdscope.model.reading import Failure
 
 

@@ -10,16 +10,16 @@ from tests.etcd.test_liveness import tls_arguments
 from tests.etcd.writer import Writer
 from tests.lab.looks import eventually
 
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.certificates import presented_certificate
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpClient
-from etcdscope.etcd.mvcc import prefix_end
-from etcdscope.etcd.proto import method
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.caller import Caller
+from etcdscope.clients.etcd.certificates import presented_certificate
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.etcd.mvcc import prefix_end
+from etcdscope.clients.etcd.proto import method
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import parse_endpoint
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import parse_endpoint
 from etcdscope_lab.certificates import Certificates
 
 pytestmark = pytest.mark.etcd

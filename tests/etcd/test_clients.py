@@ -4,10 +4,10 @@ import pytest
 from tests.deadline import until
 from tests.etcd.servers import counting, grpc_server, status_answer
 
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.proto import Message, method
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.proto import Message, method
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.reading import Failure
 
 STATUS = {("Maintenance", "Status"): status_answer()}

@@ -9,9 +9,9 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from etcdscope.etcd.discovery import endpoints
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.discovery import endpoints
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.reading import Failure
 
 

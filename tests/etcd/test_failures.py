@@ -25,18 +25,18 @@ from tests.etcd.servers import (
     turning_away,
 )
 
-from etcdscope.etcd import tls
-from etcdscope.etcd.call_counts import CallCounts
-from etcdscope.etcd.channel import Channel
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.failures import to_etcd_error
-from etcdscope.etcd.http import HttpClient
-from etcdscope.etcd.proto import Message, method
-from etcdscope.etcd.settings import Security
+from etcdscope.agent.sources.tcp_probe import probe_port
+from etcdscope.clients.etcd import tls
+from etcdscope.clients.etcd.call_counts import CallCounts
+from etcdscope.clients.etcd.channel import Channel
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.failures import to_etcd_error
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.etcd.proto import Message, method
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import Endpoint
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import Endpoint
-from etcdscope.sources.tcp_probe import probe_port
 from etcdscope_lab.certificates import Certificates
 
 PLAIN = Security()

@@ -11,10 +11,10 @@ from functools import partial
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpClient
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.reading import Failure
 
 pytestmark = pytest.mark.system

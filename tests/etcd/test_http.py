@@ -9,8 +9,8 @@ from aiohttp.test_utils import TestServer
 from tests.deadline import HANG_S
 from tests.etcd.servers import bomb, saying, serving
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpClient
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.http import HttpClient
 from etcdscope.model.reading import Failure
 
 

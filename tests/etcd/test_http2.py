@@ -14,14 +14,20 @@ from hypothesis import strategies as st
 from tests.deadline import HANG_S
 from tests.etcd.servers import Answer, counting, grpc_server
 
-from etcdscope.etcd.channel import Channel
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.proto import Message, method
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.channel import Channel
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.proto import Message, method
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import Endpoint
+from etcdscope.clients.net.http2 import (
+    HEADER_BYTES,
+    Http2Answer,
+    Http2Connection,
+    frame,
+    header_block,
+)
+from etcdscope.clients.net.http_connection import FragmentedAnswerError, LongAnswerError
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import Endpoint
-from etcdscope.net.http2 import HEADER_BYTES, Http2Answer, Http2Connection, frame, header_block
-from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PUSH, PING, GOAWAY, WINDOW, CONTINUATION = 0, 1, *range(3, 10)
 END_STREAM, END_HEADERS, PADDED, PRIORITY = 0x1, 0x4, 0x8, 0x20
@@ -152,7 +158,7 @@ async def test_a_request_is_sent_only_as_far_as_both_windows_allow() -> None:
 async def test_the_window_of_the_connection_is_opened_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("etcdscope.net.http2._WINDOW", 100)
+    monkeypatch.setattr("etcdscope.clients.net.http2._WINDOW", 100)
     wire = Wire()
 
     wire.say(*[frame(DATA, 0, 1, bytes(30))] * 5)

@@ -8,9 +8,9 @@ from tests.deadline import HANG_S
 from tests.etcd.test_streams import caller_of
 from tests.haproxy import haproxy
 
-from etcdscope.etcd.answers import header
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.identity import MemberIdentity, WrongMemberError
+from etcdscope.clients.etcd.answers import header
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.identity import MemberIdentity, WrongMemberError
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]

@@ -12,17 +12,17 @@ from tests.detect import windows
 from tests.etcd.conftest import Pki, Start, security
 from tests.etcd.servers import close_at_once, free_port, hang, saying, serving
 
-from etcdscope.detect.families.members.member import member_down
-from etcdscope.detect.families.members.planned import member_stopped
-from etcdscope.etcd import liveness
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.liveness import Disconnect, LivenessConnection, connect, dial_seconds
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd import liveness
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.liveness import Disconnect, LivenessConnection, connect, dial_seconds
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import Endpoint, parse_endpoint
+from etcdscope.clients.net.http2 import Http2Connection
+from etcdscope.clients.net.http_connection import dial
+from etcdscope.core.detect.families.members.member import member_down
+from etcdscope.core.detect.families.members.planned import member_stopped
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import DISCONNECT, PORT_STATE, VERSION
-from etcdscope.net.endpoint import Endpoint, parse_endpoint
-from etcdscope.net.http2 import Http2Connection
-from etcdscope.net.http_connection import dial
 from etcdscope_lab.cluster import Lab, LabSpec
 
 SETTINGS = b"\0\0\0\4\0\0\0\0\0"

@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.etcd.bolt.written import Put, message_of
 
-from etcdscope.etcd import mvcc
-from etcdscope.etcd.mvcc import KeyMetadata, MalformedMessageError
-from etcdscope.etcd.proto import message
+from etcdscope.clients.etcd import mvcc
+from etcdscope.clients.etcd.mvcc import KeyMetadata, MalformedMessageError
+from etcdscope.clients.etcd.proto import message
 
 numbers = st.integers(0, 2**63 - 1)
 keys: st.SearchStrategy[dict[str, bytes | int]] = st.builds(

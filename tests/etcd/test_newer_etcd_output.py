@@ -10,18 +10,18 @@ from google.protobuf.json_format import ParseDict
 from tests.detect.windows import ago, found, window
 from tests.sources.fakes import ENDPOINT, FakePages, value, values
 
+from etcdscope.agent.sources import status
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.agent.sources.raft_status import RaftStatusSource
 from etcdscope.cli import main
-from etcdscope.detect.families.database.data import alarm_corrupt
-from etcdscope.etcd import answers
-from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.mvcc import revision
-from etcdscope.etcd.proto import method
+from etcdscope.clients.etcd import answers
+from etcdscope.clients.etcd.bolt.file import BoltFile
+from etcdscope.clients.etcd.mvcc import revision
+from etcdscope.clients.etcd.proto import method
+from etcdscope.core.detect.families.database.data import alarm_corrupt
 from etcdscope.model import signal
 from etcdscope.model.cluster import Hashed
-from etcdscope.sources import status
-from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.raft_status import RaftStatusSource
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 
 @pytest.fixture(params=["3.6.14", "3.7.1"])

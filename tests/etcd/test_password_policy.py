@@ -9,15 +9,15 @@ import pytest
 from tests.etcd.conftest import Pki
 from tests.etcd.servers import grpc_server
 
-from etcdscope.app.access import EtcdRoute
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
-from etcdscope.etcd.password_policy import PasswordPolicy
-from etcdscope.etcd.proto import Message, method
-from etcdscope.etcd.settings import Access, Security
+from etcdscope.agent.sources.kubernetes.discovery import DiscoveredEtcd
+from etcdscope.agent.wiring.access import EtcdRoute
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.errors import EtcdError, PasswordWithheldError
+from etcdscope.clients.etcd.password_policy import PasswordPolicy
+from etcdscope.clients.etcd.proto import Message, method
+from etcdscope.clients.etcd.settings import Access, Security
+from etcdscope.clients.net.endpoint import parse_endpoint
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import parse_endpoint
-from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
 
 TLS, PLAIN = "https://10.0.0.1:2379", "http://10.0.0.2:2379"
 

@@ -1,6 +1,6 @@
 from scripts.compile_proto import COMPILED, compiled
 
-from etcdscope.etcd.proto import message, method
+from etcdscope.clients.etcd.proto import message, method
 
 
 def test_the_compiled_interface_is_that_of_the_sources() -> None:

@@ -19,10 +19,17 @@ from tests.etcd.writer import Writer
 from tests.sources.registry.fakes import Time
 from tests.sources.registry.recorded import agrees, expected, snapshot
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.families.database.registry import registry_growing
-from etcdscope.diagnose.runner import run_detectors
-from etcdscope.etcd.client import EtcdClient
+from etcdscope.agent.sources.registry import offline
+from etcdscope.agent.sources.registry.least_busy import least_busy
+from etcdscope.agent.sources.registry.live import Scan
+from etcdscope.agent.sources.registry.reader.pace import ReadLimits
+from etcdscope.agent.sources.registry.source import RegistrySource
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.keyspace_counts import KeyspaceCounts, nearest
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.families.database.registry import registry_growing
+from etcdscope.core.diagnose.runner import run_detectors
 from etcdscope.model.finding import Limits
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace
@@ -30,13 +37,6 @@ from etcdscope.model.signal import RAFT_LEAD, RAFT_STATE, STATUS_SECONDS
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry import offline
-from etcdscope.sources.registry.least_busy import least_busy
-from etcdscope.sources.registry.live import Scan
-from etcdscope.sources.registry.reader.pace import ReadLimits
-from etcdscope.sources.registry.source import RegistrySource
-from etcdscope.store.history import History
-from etcdscope.store.keyspace_counts import KeyspaceCounts, nearest
 from etcdscope_lab.programs import find
 
 pytestmark = pytest.mark.etcd

@@ -2,9 +2,9 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.etcd.settings import Security, access_from
-from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.clients.etcd.settings import Security, access_from
+from etcdscope.clients.net.endpoint import parse_endpoint
 
 
 @pytest.fixture

@@ -6,14 +6,14 @@ import time
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.etcd.server_flags import SERVER_FLAGS
-from etcdscope.etcd.start_settings import (
+from etcdscope.clients.etcd.server_flags import SERVER_FLAGS
+from etcdscope.clients.etcd.start_settings import (
     StartError,
     parse_arguments,
     parse_config_file,
     with_variables,
 )
-from etcdscope.etcd.start_validation import refusals
+from etcdscope.clients.etcd.start_validation import refusals
 from etcdscope_lab.programs import find
 
 # A command line, NAME=VALUE of the environment, or the text of a file; and a part of the reason.

@@ -11,14 +11,14 @@ import pytest
 from tests.deadline import HANG_S
 from tests.etcd.servers import free_port, serving
 
-from etcdscope.etcd.caller import Caller, OutcomeUnknownError
-from etcdscope.etcd.channel import MAX_RESPONSE_BYTES, frame_message
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.proto import message
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.caller import Caller, OutcomeUnknownError
+from etcdscope.clients.etcd.channel import MAX_RESPONSE_BYTES, frame_message
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.proto import message
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import parse_endpoint
+from etcdscope.clients.net.http2 import BULK_WINDOW
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import parse_endpoint
-from etcdscope.net.http2 import BULK_WINDOW
 
 
 def caller_of(url):

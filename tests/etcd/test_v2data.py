@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from tests.etcd.raft_files import built, entry, identity, segment, snapshot_file
 
-from etcdscope.etcd.bolt.file import FileError
-from etcdscope.etcd.v2data import v2_data
+from etcdscope.clients.etcd.bolt.file import FileError
+from etcdscope.clients.etcd.v2data import v2_data
 
 Folders = dict[str, Any]
 MEMBERS: Folders = {"0": {"Children": {"members": {"Children": {"a1": {}}}}}}

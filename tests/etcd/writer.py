@@ -6,9 +6,9 @@ from typing import Self
 
 import grpc.aio
 
-from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
-from etcdscope.etcd.proto import Message, message, method
-from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.clients.etcd.channel import MAX_RESPONSE_BYTES
+from etcdscope.clients.etcd.proto import Message, message, method
+from etcdscope.clients.net.endpoint import parse_endpoint
 
 
 class Writer:

@@ -4,8 +4,8 @@ from zlib import crc32
 
 from tests.etcd.raft_files import segment
 
-from etcdscope.etcd.bolt.pages import HEADER, META, PAGE_SIZES, fnv1a
-from etcdscope.store.recording import _HEAD, _MAGIC, _MARK
+from etcdscope.agent.store.recording import _HEAD, _MAGIC, _MARK
+from etcdscope.clients.etcd.bolt.pages import HEADER, META, PAGE_SIZES, fnv1a
 
 _META_END = HEADER.size + META.size
 

@@ -16,15 +16,15 @@ from tests.etcd.bolt.written import Put, Written, history
 from tests.fuzz.targets import NOW, TARGETS
 from tests.store.evaluations import Cluster
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.etcd.proto import Message, message
+from etcdscope.agent.store.codec import encode
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.clients.etcd.proto import Message, message
+from etcdscope.clients.net.http2 import frame, header_block
 from etcdscope.inputs import zstd
 from etcdscope.model.signal import SERVER_ID, SERVER_VERSION, UP
-from etcdscope.net.http2 import frame, header_block
-from etcdscope.store.codec import encode
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.clusters import Federation
-from etcdscope.surfaces.web.events import encode_event
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.clusters import Federation
+from etcdscope.ui.web.events import encode_event
 
 RECORDED = Path(__file__).parents[1] / "recorded"
 # Longer inputs are slow to change; a few lines of each kind are enough.

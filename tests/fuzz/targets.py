@@ -19,81 +19,85 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.fuzz.repaired import database, recording, wal
 from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.app.saved_logs import add_files
-from etcdscope.cli.configuration import file as configuration
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.runner import DETECTOR_FAILED
-from etcdscope.diagnose.step import State, step
-from etcdscope.etcd import answers, chains, mvcc
-from etcdscope.etcd.bolt.file import FileError
-from etcdscope.etcd.certificates import read_certificate
-from etcdscope.etcd.channel import MAX_RESPONSE_BYTES, message_of
-from etcdscope.etcd.config_file import file_settings
-from etcdscope.etcd.errors import EtcdError, SettingsError
-from etcdscope.etcd.gateway import Gateway
-from etcdscope.etcd.mvcc import MalformedMessageError
-from etcdscope.etcd.proto import message, method
-from etcdscope.etcd.settings import Security
-from etcdscope.etcd.start_settings import StartError, parse_config_file
-from etcdscope.etcd.start_validation import refusals
-from etcdscope.etcd.stored_members import stored_members
-from etcdscope.etcd.v2data import v2_data
-from etcdscope.inputs import zstd
-from etcdscope.inspection.database import check_database
-from etcdscope.inspection.member import inspect_path
-from etcdscope.inspection.recovery import conclude
-from etcdscope.kubernetes import kubeconfig as kube
-from etcdscope.kubernetes import objects
-from etcdscope.model.protocols import Evaluation
-from etcdscope.model.public import contract
-from etcdscope.model.reading import Observation, Reading
-from etcdscope.model.signal import HASHED, MEMBER_LIST
-from etcdscope.model.source import SourceName
-from etcdscope.monitoring.scraped import ScrapedJudge
-from etcdscope.net.endpoint import parse_endpoint
-from etcdscope.net.http2 import Http2Connection
-from etcdscope.net.http_connection import FragmentedAnswerError, HttpConnection, LongAnswerError
-from etcdscope.net.http_pool import HttpAnswer
-from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.sources.kubernetes import apiserver
-from etcdscope.sources.logs.lines import Splitter
-from etcdscope.sources.logs.source import LogSource
-from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.node_exporter import Exporter
-from etcdscope.sources.procfs.unit_syntax import (
+from etcdscope.agent.monitoring.scraped import ScrapedJudge
+from etcdscope.agent.sources.kubernetes import apiserver
+from etcdscope.agent.sources.logs.lines import Splitter
+from etcdscope.agent.sources.logs.source import LogSource
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.agent.sources.node_exporter import Exporter
+from etcdscope.agent.sources.procfs.unit_syntax import (
     command_words,
     file_variables,
     service_settings,
     unit_variables,
 )
-from etcdscope.sources.prometheus.discovery import TargetDiscovery
-from etcdscope.sources.prometheus.history import PrometheusHistory, Span
-from etcdscope.sources.prometheus.selectors import Scope
-from etcdscope.sources.raft_status import RaftStatusSource
-from etcdscope.sources.registry import offline
-from etcdscope.sources.registry.tally import KeyspaceTally
-from etcdscope.sources.samples import MalformedError
-from etcdscope.sources.start_options import fetch_start_options, fetch_v2_keys
-from etcdscope.sources.status import StatusSource
-from etcdscope.sources.sums import StreamingParser
-from etcdscope.store.codec import FrameError, FrameTally, decode, encode
-from etcdscope.store.recording import Recording, RecordingError
-from etcdscope.surfaces.explain import explain
-from etcdscope.surfaces.explain.answers import answer_text
-from etcdscope.surfaces.explain.rendering import page
-from etcdscope.surfaces.federation.agent import CLUSTERS, MALFORMED, RemoteAgent, parsed
-from etcdscope.surfaces.federation.clusters import Federation
-from etcdscope.surfaces.federation.metrics import merged
-from etcdscope.surfaces.logs.digest import LogDigest
-from etcdscope.surfaces.logs.objects import objects as objects_of
-from etcdscope.surfaces.logs.text import logs
-from etcdscope.surfaces.registry.objects import registry_object
-from etcdscope.surfaces.registry.text import registry
-from etcdscope.undelete.errors import KeyRejectedError
-from etcdscope.undelete.kubernetes.edits import make_new
-from etcdscope.undelete.kubernetes.stored import parse_object
+from etcdscope.agent.sources.prometheus.discovery import TargetDiscovery
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory, Span
+from etcdscope.agent.sources.prometheus.selectors import Scope
+from etcdscope.agent.sources.raft_status import RaftStatusSource
+from etcdscope.agent.sources.registry import offline
+from etcdscope.agent.sources.registry.tally import KeyspaceTally
+from etcdscope.agent.sources.samples import MalformedError
+from etcdscope.agent.sources.start_options import fetch_start_options, fetch_v2_keys
+from etcdscope.agent.sources.status import StatusSource
+from etcdscope.agent.sources.sums import StreamingParser
+from etcdscope.agent.store.codec import FrameError, FrameTally, decode, encode
+from etcdscope.agent.store.recording import Recording, RecordingError
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.cli.configuration import file as configuration
+from etcdscope.clients.etcd import answers, chains, mvcc
+from etcdscope.clients.etcd.bolt.file import FileError
+from etcdscope.clients.etcd.certificates import read_certificate
+from etcdscope.clients.etcd.channel import MAX_RESPONSE_BYTES, message_of
+from etcdscope.clients.etcd.config_file import file_settings
+from etcdscope.clients.etcd.errors import EtcdError, SettingsError
+from etcdscope.clients.etcd.gateway import Gateway
+from etcdscope.clients.etcd.mvcc import MalformedMessageError
+from etcdscope.clients.etcd.proto import message, method
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.etcd.start_settings import StartError, parse_config_file
+from etcdscope.clients.etcd.start_validation import refusals
+from etcdscope.clients.etcd.stored_members import stored_members
+from etcdscope.clients.etcd.v2data import v2_data
+from etcdscope.clients.kubernetes import kubeconfig as kube
+from etcdscope.clients.kubernetes import objects
+from etcdscope.clients.net.endpoint import parse_endpoint
+from etcdscope.clients.net.http2 import Http2Connection
+from etcdscope.clients.net.http_connection import (
+    FragmentedAnswerError,
+    HttpConnection,
+    LongAnswerError,
+)
+from etcdscope.clients.net.http_pool import HttpAnswer
+from etcdscope.clients.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.clients.prometheus.errors import PrometheusError
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.runner import DETECTOR_FAILED
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.inputs import zstd
+from etcdscope.model.protocols import Evaluation
+from etcdscope.model.public import contract
+from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.signal import HASHED, MEMBER_LIST
+from etcdscope.model.source import SourceName
+from etcdscope.tools.explain import explain
+from etcdscope.tools.explain.answers import answer_text
+from etcdscope.tools.explain.rendering import page
+from etcdscope.tools.inspect.database import check_database
+from etcdscope.tools.inspect.member import inspect_path
+from etcdscope.tools.inspect.recovery import conclude
+from etcdscope.tools.logs.command import add_files
+from etcdscope.tools.logs.digest import LogDigest
+from etcdscope.tools.logs.objects import objects as objects_of
+from etcdscope.tools.logs.text import logs
+from etcdscope.tools.registry.objects import registry_object
+from etcdscope.tools.registry.text import registry
+from etcdscope.tools.undelete.errors import KeyRejectedError
+from etcdscope.tools.undelete.kubernetes.edits import make_new
+from etcdscope.tools.undelete.kubernetes.stored import parse_object
+from etcdscope.ui.federation.agent import CLUSTERS, MALFORMED, RemoteAgent, parsed
+from etcdscope.ui.federation.clusters import Federation
+from etcdscope.ui.federation.metrics import merged
 
 Target = Callable[[bytes], None]
 Answer = TypeVar("Answer")

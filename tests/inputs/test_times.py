@@ -4,8 +4,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from etcdscope.cli.commands.report import report, report_span
 from etcdscope.cli.configuration.prometheus import span
-from etcdscope.cli.diagnose.history_report import report, report_span
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import parse_moment

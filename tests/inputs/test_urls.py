@@ -2,22 +2,22 @@
 
 import pytest
 
-from etcdscope.backup.s3_settings import s3_settings
+from etcdscope.agent.sinks.http import receivers_at
+from etcdscope.agent.sinks.receivers.mail import EmailOptions
+from etcdscope.cli.commands import operations
+from etcdscope.cli.commands.serve_agents import addresses
+from etcdscope.cli.commands.serve_settings import Agent, external_url
 from etcdscope.cli.configuration.file import Configuration
 from etcdscope.cli.configuration.file_sd import read_source
 from etcdscope.cli.configuration.prometheus import Prometheus
 from etcdscope.cli.configuration.settings import access_of, settings_of
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.flags.agent_client import AgentFlags
-from etcdscope.cli.monitor.agent_settings import Agent, external_url
-from etcdscope.cli.monitor.agents import addresses
-from etcdscope.cli.operate import operations
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.proxies import proxy_for
 from etcdscope.inputs.lists import lines_without_comments
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.net.proxies import proxy_for
-from etcdscope.sinks.http import receivers_at
-from etcdscope.sinks.receivers.mail import EmailOptions
+from etcdscope.tools.backup.s3_settings import s3_settings
 
 URL = "http://m1.example:2379"
 KEYS = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}

@@ -1,10 +1,10 @@
 import pytest
 
-from etcdscope.cli.validate.bench_flags import LoadFlags
+from etcdscope.agent.sinks.http import receivers_at
+from etcdscope.cli.commands.bench_flags import LoadFlags
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.numbers import parse_rate
 from etcdscope.inputs.sizes import size_or_none
-from etcdscope.sinks.http import receivers_at
 
 URLS = ["http://127.0.0.1:1/a?tags=x,y", "https://127.0.0.1:2/b#c"]
 

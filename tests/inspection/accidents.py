@@ -6,7 +6,7 @@ import shutil
 from tests.deadline import until
 from tests.inspection.directories import overwrite
 
-from etcdscope.etcd.wal import WalReader, segments_of
+from etcdscope.clients.etcd.wal import WalReader, segments_of
 
 
 def _wal_offset(host, share):

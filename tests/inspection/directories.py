@@ -8,7 +8,7 @@ from tests.etcd.bolt.written import Written
 from tests.etcd.raft_files import built, identity, marker, segment, writes
 
 from etcdscope.cli import main
-from etcdscope.inspection.results import schema
+from etcdscope.tools.inspect.results import schema
 
 WAL = f"member/wal/{0:016x}-{0:016x}.wal"
 DB = "member/snap/db"

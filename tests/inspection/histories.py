@@ -6,7 +6,7 @@ from tests.etcd.bolt.written import Written
 from tests.etcd.raft_files import TERM, built, commit, entry, identity, segment
 from tests.inspection.directories import DB, WAL
 
-from etcdscope.etcd.wal import RecordType
+from etcdscope.clients.etcd.wal import RecordType
 
 _KINDS = {"found": 0, "promote": 0, "remove": 1, "learner": 3}
 

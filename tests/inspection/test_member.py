@@ -6,7 +6,7 @@ import pytest
 from tests.etcd.raft_files import commit, entry, identity, marker, segment, snapshot_file, writes
 from tests.inspection.directories import DB, VALUE, WAL, database, directory, overwrite, snap
 
-from etcdscope.inspection.member import inspect_path
+from etcdscope.tools.inspect.member import inspect_path
 
 
 def report(path):

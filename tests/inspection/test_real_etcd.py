@@ -12,9 +12,9 @@ from bench.damaged_data import (
 )
 from tests.inspection.directories import overwrite
 
-from etcdscope.etcd.wal import WalReader, segments_of
-from etcdscope.inspection.member import inspect_path
-from etcdscope.inspection.recovery import conclude
+from etcdscope.clients.etcd.wal import WalReader, segments_of
+from etcdscope.tools.inspect.member import inspect_path
+from etcdscope.tools.inspect.recovery import conclude
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.gateway import encoded
 

@@ -8,9 +8,9 @@ from tests.inspection.directories import WAL, inspect, overwrite
 from tests.inspection.histories import GROWN, joins, lived
 
 from etcdscope.cli import main
-from etcdscope.inspection.member import inspect_path
-from etcdscope.inspection.recovery import conclude
-from etcdscope.reference import places
+from etcdscope.core.reference import places
+from etcdscope.tools.inspect.member import inspect_path
+from etcdscope.tools.inspect.recovery import conclude
 
 
 def members(root, events=GROWN, damaged=(), count=3):

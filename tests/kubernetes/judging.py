@@ -10,10 +10,14 @@ from tests.kubernetes import recorded
 from tests.kubernetes.recorded import RECORDED_AT, Object
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.runner import run_detectors
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.agent.sources.kubernetes.apiserver import ApiserverSource
+from etcdscope.agent.sources.kubernetes.source import KubernetesSource
+from etcdscope.agent.sources.series import SeriesNames
+from etcdscope.agent.sources.sums import StreamingParser
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.runner import run_detectors
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import DetectionResult
@@ -40,10 +44,6 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.kubernetes.apiserver import ApiserverSource
-from etcdscope.sources.kubernetes.source import KubernetesSource
-from etcdscope.sources.series import SeriesNames
-from etcdscope.sources.sums import StreamingParser
 
 FAMILIES = frozenset(
     {

@@ -5,7 +5,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from etcdscope.net.sessions import new_session
+from etcdscope.clients.net.sessions import new_session
 
 
 async def test_a_websocket_follows_no_redirect() -> None:

@@ -6,10 +6,10 @@ import pytest
 from tests.kubernetes.recorded import PODS
 from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
 
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.debug_pods import debug_pods
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.debug_pods import debug_pods
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
 from etcdscope.model.knowledge.rbac import missing_rule
 
 pytestmark = pytest.mark.system

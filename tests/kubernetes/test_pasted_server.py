@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from etcdscope.kubernetes.kubeconfig import of_files
+from etcdscope.clients.kubernetes.kubeconfig import of_files
 
 
 @pytest.mark.parametrize("end", ["\u200b", "/\u200e", "\ufeff", "\u00a0", "\u2060 "])

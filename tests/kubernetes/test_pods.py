@@ -8,11 +8,11 @@ from aiohttp import web
 from tests.kubernetes.kubelet import NO_KUBELET, UNAUTHORIZED, Kubelet
 from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
 
-from etcdscope.etcd.http import HttpClient
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.kubeconfig import Credentials
-from etcdscope.kubernetes.pods import Forwarder, Pod, execute, port_refuses
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
+from etcdscope.clients.kubernetes.pods import Forwarder, Pod, execute, port_refuses
 from etcdscope.model.reading import Failure
 
 pytestmark = pytest.mark.system

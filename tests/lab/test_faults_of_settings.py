@@ -8,8 +8,8 @@ import time
 import pytest
 from tests.lab.looks import eventually
 
-from etcdscope.etcd.certificates import presented_certificate
-from etcdscope.etcd.settings import Security
+from etcdscope.clients.etcd.certificates import presented_certificate
+from etcdscope.clients.etcd.settings import Security
 from etcdscope_lab.cluster import Lab, LabError, LabMember, LabSpec
 from etcdscope_lab.queries import status
 

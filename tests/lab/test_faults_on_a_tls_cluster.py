@@ -7,7 +7,7 @@ import pytest
 import pytest_asyncio
 from tests.lab.looks import answers, eventually, raft
 
-from etcdscope.etcd.certificates import own_certificate
+from etcdscope.clients.etcd.certificates import own_certificate
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 

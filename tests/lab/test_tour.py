@@ -7,7 +7,7 @@ from tests.surfaces import states
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
 from etcdscope.model.records import replace
-from etcdscope.surfaces.explain import explain
+from etcdscope.tools.explain import explain
 from etcdscope_lab.faults import FAULTS
 from etcdscope_lab.tour import STOPS, IncidentTracker, StopResult
 from etcdscope_lab.tour_text import caption, summary

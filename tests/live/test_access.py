@@ -11,10 +11,10 @@ from tests.etcd.servers import free_port, serving
 from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import watching
 
-from etcdscope.app.checking import check
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.model.source import SourceName
+from etcdscope.tools.check.command import check
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 

@@ -9,13 +9,13 @@ from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import security_of, watching
 from tests.versions import skip_before
 
-from etcdscope.app.checking import check
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.records import replace
+from etcdscope.tools.check.command import check
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

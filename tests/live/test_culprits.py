@@ -18,10 +18,10 @@ from tests.kubernetes.stacked import authority
 from tests.sources.kubernetes.cadvisor import BUILD, page
 from tests.undelete.control_plane import RBAC, control_plane
 
-from etcdscope.app.checking import check
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
-from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.tools.check.command import check
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.network import OBSERVER
 from etcdscope_lab.programs import find

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from tests.live.watched import WatchedLab, agent_for, watching
 
-from etcdscope.app.checking import check
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.tools.check.command import check
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
 pytestmark = pytest.mark.etcd

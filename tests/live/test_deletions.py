@@ -8,19 +8,19 @@ import pytest
 from tests.live.watched import agent_for, watching
 from tests.versions import SERIES
 
-from etcdscope.app.settings import Settings
-from etcdscope.detect.facts.deletions import last_deletion
-from etcdscope.detect.families.database.deletions import keys_deleted
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.settings import Access, Security
+from etcdscope.agent.sources.registry import deleted_keys
+from etcdscope.agent.sources.registry.deleted_keys import KeyComparison
+from etcdscope.agent.sources.registry.reader.member import MemberReader
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.settings import Access, Security
+from etcdscope.core.detect.facts.deletions import last_deletion
+from etcdscope.core.detect.families.database.deletions import keys_deleted
 from etcdscope.model.finding import Severity
 from etcdscope.model.signal import KEYS
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, DeletedGroup
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry import deleted_keys
-from etcdscope.sources.registry.deleted_keys import KeyComparison
-from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import after, encoded
 from etcdscope_lab.spec import LabError

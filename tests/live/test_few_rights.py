@@ -9,13 +9,13 @@ from tests.deadline import HANG_S
 from tests.live.watched import agent_for, security_of
 from tests.sources.fakes import FakePages, value
 
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.http import HttpClient
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.sources.alarms import AlarmsSource
+from etcdscope.agent.views.traffic import traffic
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.clients import Clients
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.signal import ALARMS, HAS_LEADER
-from etcdscope.sources.alarms import AlarmsSource
-from etcdscope.surfaces.view.traffic import traffic
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

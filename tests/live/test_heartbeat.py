@@ -7,12 +7,12 @@ import pytest
 from tests.deadline import HANG_S
 from tests.live.watched import agent_for, security_of
 
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.heartbeat import HeartbeatCall
-from etcdscope.etcd.probe_key import is_permission_error
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.heartbeat import HeartbeatCall
+from etcdscope.clients.etcd.probe_key import is_permission_error
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.source import SourceName
 from etcdscope_lab import queries
 from etcdscope_lab.cluster import Lab, LabSpec

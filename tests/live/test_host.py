@@ -11,12 +11,12 @@ from tests.directories import DISK
 from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import WatchedLab, watching
 
-from etcdscope.app.checking import check
-from etcdscope.app.settings import Settings
-from etcdscope.detect.families.disks.disk_sharing import disk_shared
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.core.detect.families.disks.disk_sharing import disk_shared
 from etcdscope.model.finding import Limits, Severity
 from etcdscope.model.incident import Level
+from etcdscope.tools.check.command import check
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 

@@ -8,10 +8,10 @@ import pytest
 import pytest_asyncio
 from tests.live.watched import WARM_SECONDS, WatchedLab, agent_for
 
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.sources.logs.opened import LogSettings
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.incident import Incident
-from etcdscope.sources.logs.opened import LogSettings
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.gateway import after, encoded
 

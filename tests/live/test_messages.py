@@ -12,11 +12,11 @@ from tests.live.watched import WARM_SECONDS, agent_for
 from tests.sinks.services import any_json
 from tests.versions import SERIES
 
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.finding import Severity
 from etcdscope.model.signal import KEYS
-from etcdscope.sinks.receivers.slack import SlackOptions
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]

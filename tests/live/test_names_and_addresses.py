@@ -10,8 +10,8 @@ from tests.deadline import HANG_S, until
 from tests.e2e.commands import ENVIRONMENT, PROGRAM
 from tests.live.watched import agent_for
 
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.source import SourceName
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import HostUnsupported

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from etcdscope.diagnose.upgrade.flags import REMOVED_FLAGS
-from etcdscope.etcd.v2data import v2_data
+from etcdscope.clients.etcd.v2data import v2_data
+from etcdscope.tools.upgrade.checks.flags import REMOVED_FLAGS
 from etcdscope_lab import programs
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 

@@ -13,8 +13,8 @@ from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
 from tests.lab.looks import metric
 from tests.versions import OLDER_SERIES, SERIES
 
-from etcdscope.runbooks.fix import SLOW_DISK
-from etcdscope.surfaces.operation.objects import schema
+from etcdscope.core.runbooks.fix import SLOW_DISK
+from etcdscope.tools.operations.objects import schema
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.space import FILLER

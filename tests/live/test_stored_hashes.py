@@ -9,8 +9,8 @@ from tests.deadline import HANG_S
 from tests.e2e.commands import run
 from tests.live.watched import watching
 
+from etcdscope.agent.sources.stored_hashes import COMPACT_REV_KEY
 from etcdscope.model.signal import COMPACTIONS_FINISHED
-from etcdscope.sources.stored_hashes import COMPACT_REV_KEY
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 
@@ -69,7 +69,7 @@ async def test_check_compares_stored_hashes_and_lets_no_member_compute_one():
 
 @pytest.mark.live
 async def test_the_agent_never_lets_a_large_member_compute_a_hash(monkeypatch):
-    monkeypatch.setattr("etcdscope.sources.hashes.MAX_DB_BYTES", 0)
+    monkeypatch.setattr("etcdscope.agent.sources.hashes.MAX_DB_BYTES", 0)
     # With these flags, a compaction of 200 revisions takes four seconds.
     slow = (
         "--experimental-compaction-batch-limit=1",

@@ -15,11 +15,11 @@ from tests.deadline import HANG_S
 from tests.etcd.writer import Writer
 from tests.versions import skip_before
 
-from etcdscope.app.settings import Settings
-from etcdscope.app.upgrading import upgrade
-from etcdscope.etcd.settings import Access
-from etcdscope.etcd.stored_members import stored_members
-from etcdscope.model.commands.upgrade import Check
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.clients.etcd.stored_members import stored_members
+from etcdscope.tools.upgrade.command import upgrade
+from etcdscope.tools.upgrade.results import Check
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]

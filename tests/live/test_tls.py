@@ -5,11 +5,11 @@ from tests.directories import DISK
 from tests.live.watched import watching
 from tests.versions import OLDEST_SERIES, SERIES
 
-from etcdscope.app.checking import check
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access, Security
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access, Security
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level
+from etcdscope.tools.check.command import check
 from etcdscope_lab.cluster import LabSpec
 
 pytestmark = pytest.mark.etcd

@@ -11,12 +11,12 @@ import pytest
 from tests.etcd.writer import Writer
 from tests.versions import is_before
 
-from etcdscope.app.settings import Settings
-from etcdscope.app.upgrading import upgrade
-from etcdscope.etcd.settings import Access
-from etcdscope.model.commands.upgrade import UpgradeReport
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.incident import Level
 from etcdscope.model.knowledge.version import Version
+from etcdscope.tools.upgrade.command import upgrade
+from etcdscope.tools.upgrade.results import UpgradeReport
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

@@ -4,8 +4,8 @@ import pytest
 from tests.live.watched import watching
 from tests.versions import SERIES
 
+from etcdscope.agent.views.traffic import traffic
 from etcdscope.model.signal import WRITE_SECONDS
-from etcdscope.surfaces.view.traffic import traffic
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]

@@ -10,10 +10,10 @@ from pathlib import Path
 from tests.deadline import HANG_S
 from tests.recordings import recorded
 
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import watch
-from etcdscope.app.settings import Settings
-from etcdscope.diagnose.step import State
-from etcdscope.etcd.settings import Access, Security
+from etcdscope.clients.etcd.settings import Access, Security
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.records import replace

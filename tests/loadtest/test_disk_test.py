@@ -3,7 +3,7 @@ from types import SimpleNamespace
 import pytest
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.loadtest import disk
+from etcdscope.tools.bench import disk
 
 
 def ignore(*_):

@@ -5,10 +5,10 @@ import asyncio
 import hpack
 from tests.etcd.test_http2 import HEADERS, LAST, SETTINGS, WINDOW, Wire, number
 
-from etcdscope.loadtest import generator
-from etcdscope.loadtest.options import LoadOptions
-from etcdscope.loadtest.workloads import workload_of
-from etcdscope.net.http2 import Http2Connection, frame
+from etcdscope.clients.net.http2 import Http2Connection, frame
+from etcdscope.tools.bench import generator
+from etcdscope.tools.bench.options import LoadOptions
+from etcdscope.tools.bench.workloads import workload_of
 
 SUCCESS = hpack.Encoder().encode([("grpc-status", "0", True)])
 

@@ -6,23 +6,23 @@ from math import inf
 import msgspec
 import pytest
 
-from etcdscope.cli.validate.bench import BenchOutputFlags
-from etcdscope.cli.validate.bench_flags import LoadFlags
+from etcdscope.cli.commands.bench import BenchOutputFlags
+from etcdscope.cli.commands.bench_flags import LoadFlags
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.loadtest.bottleneck import IdleReads, StepEvidence
-from etcdscope.loadtest.histogram import LatencyHistogram
-from etcdscope.loadtest.search import next_rate
-from etcdscope.loadtest.verdict import compared, conclude, judge_step
 from etcdscope.model.cluster import Member
-from etcdscope.model.commands.bench import BenchInterval, BenchResult, BenchStep, LatencySummary
 from etcdscope.model.reading import Histogram, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_STATUS_SECONDS, WAL_FSYNC
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces.bench.page import result_page
-from etcdscope.surfaces.bench.text import result_text
+from etcdscope.tools.bench.bottleneck import IdleReads, StepEvidence
+from etcdscope.tools.bench.histogram import LatencyHistogram
+from etcdscope.tools.bench.page import result_page
+from etcdscope.tools.bench.results import BenchInterval, BenchResult, BenchStep, LatencySummary
+from etcdscope.tools.bench.search import next_rate
+from etcdscope.tools.bench.text import result_text
+from etcdscope.tools.bench.verdict import compared, conclude, judge_step
 
 RUN = BenchResult(at=1e9, workload="put", target_p99=0.1, value_bytes=256, find_max=True)
 

@@ -5,7 +5,7 @@ import base64
 import pytest
 from tests.e2e.commands import run
 
-from etcdscope.loadtest.tokens import renewal_seconds
+from etcdscope.tools.bench.tokens import renewal_seconds
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import SIGNING_KEY

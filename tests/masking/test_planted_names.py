@@ -9,20 +9,20 @@ import pytest
 from msgspec import Struct
 from tests.masking.contents import unpacked
 
-from etcdscope.masking import texts
-from etcdscope.masking.masker import Masker
-from etcdscope.masking.pseudonyms import Pseudonyms
-from etcdscope.masking.vocabulary import TUNING_FLAGS
+from etcdscope.agent.store.codec import encode
+from etcdscope.agent.store.recording import whole_recording
+from etcdscope.agent.store.stored_types import STORED_TYPES
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FACT, FLAGS, KEYS, REGISTRY, TABLE, Signal
 from etcdscope.model.source import SourceName
-from etcdscope.store.codec import encode
-from etcdscope.store.recording import whole_recording
-from etcdscope.store.stored_types import STORED_TYPES
-from etcdscope.surfaces.replay.export import masked_recording
+from etcdscope.tools.replay.export import masked_recording
+from etcdscope.tools.replay.masking import texts
+from etcdscope.tools.replay.masking.masker import Masker
+from etcdscope.tools.replay.masking.pseudonyms import Pseudonyms
+from etcdscope.tools.replay.masking.vocabulary import TUNING_FLAGS
 
 MEMBER_ID = "8e9e05c52164694d"
 # Each text, and the part of it that must disappear.

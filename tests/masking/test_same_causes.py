@@ -9,11 +9,11 @@ import pytest
 from tests.simulation.run import history_of
 from tests.simulation.scenario import SCENARIOS, read
 
-from etcdscope.app.replaying import Replayer
-from etcdscope.masking.masker import Masker
-from etcdscope.store.archive import Archive
-from etcdscope.store.cluster_evaluations import ClusterEvaluations
-from etcdscope.store.recording import open_recording
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.cluster_evaluations import ClusterEvaluations
+from etcdscope.agent.store.recording import open_recording
+from etcdscope.tools.replay.masking.masker import Masker
+from etcdscope.tools.replay.recorded import Replayer
 
 pytestmark = pytest.mark.replay
 

@@ -11,9 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
-from etcdscope.backup import results as backup
-from etcdscope.cli.setup.config_schema import config_schema
-from etcdscope.inspection import results as inspection
+from etcdscope.agent.sinks.receivers import webhook
+from etcdscope.cli.commands.config_schema import config_schema
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import (
     CLUSTER,
@@ -40,16 +39,19 @@ from etcdscope.model.public import contract
 from etcdscope.model.public.reshaping import moment, parse_iso_time
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import json_bytes
-from etcdscope.sinks.receivers import webhook
-from etcdscope.surfaces import audit, undelete, upgrade
-from etcdscope.surfaces.bench import sentences as bench
-from etcdscope.surfaces.explain import objects as explain
-from etcdscope.surfaces.logs import objects
-from etcdscope.surfaces.operation import objects as operation
-from etcdscope.surfaces.registry import change_objects
-from etcdscope.surfaces.registry import objects as registry
-from etcdscope.surfaces.replay import objects as replay
-from etcdscope.surfaces.report import objects as report
+from etcdscope.tools.audit import text as audit
+from etcdscope.tools.backup import results as backup
+from etcdscope.tools.bench import sentences as bench
+from etcdscope.tools.explain import objects as explain
+from etcdscope.tools.inspect import results as inspection
+from etcdscope.tools.logs import objects
+from etcdscope.tools.operations import objects as operation
+from etcdscope.tools.registry import change_objects
+from etcdscope.tools.registry import objects as registry
+from etcdscope.tools.replay import objects as replay
+from etcdscope.tools.report import objects as report
+from etcdscope.tools.undelete import text as undelete
+from etcdscope.tools.upgrade import text as upgrade
 
 SCHEMAS = Path(__file__).parents[2] / "schemas"
 AT = 1795330152.25

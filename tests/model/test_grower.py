@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.model.values.grower import Grower, fastest_grower
+from etcdscope.core.detect.facts.grower import Grower, fastest_grower
 from etcdscope.model.values.keyspace import OTHER, Cell, CountHistory, KeyspaceCount
 
 DAY = 86_400

@@ -13,7 +13,7 @@ from etcdscope.model.source import SourceName
 
 # "history" is also where a chart's points come from.
 NAMES = set(SourceName) - {SourceName.HISTORY}
-ROOMS = ("app", "detect", "diagnose", "model", "sources", "store", "surfaces")
+ROOMS = ("agent", "app", "core", "model", "output", "tools", "ui")
 
 
 def test_every_source_has_signals_unless_it_repeats_those_of_others() -> None:

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from etcdscope.detect.facts.liveness import responds
-from etcdscope.detect.facts.silence import seconds_since_response
+from etcdscope.core.detect.facts.liveness import responds
+from etcdscope.core.detect.facts.silence import seconds_since_response
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value, quantile
 from etcdscope.model.records import replace

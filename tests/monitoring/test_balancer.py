@@ -2,13 +2,13 @@
 
 import pytest
 
+from etcdscope.agent.monitoring.endpoints import PolledEndpoints
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.monitoring.endpoints import PolledEndpoints
 
 BALANCER, NOW = "http://10.0.0.9:2379", 1000.0
 URLS = {f"a{n}": f"http://10.0.0.{n}:2379" for n in (1, 2, 3)}

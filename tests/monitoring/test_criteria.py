@@ -1,15 +1,15 @@
 """A replay is judged by the configuration that the agent had."""
 
-from etcdscope.app.initial_state import initial_state
-from etcdscope.app.replaying import Replayer
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.agent.monitoring.criteria import criteria_of
+from etcdscope.agent.sinks.matchers import parse_matchers
+from etcdscope.agent.store.codec import FrameTally, decode, encode
+from etcdscope.agent.wiring.initial_state import initial_state
+from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.evaluation import EvaluationScope
 from etcdscope.model.finding import Limits
 from etcdscope.model.protocols import Evaluation
-from etcdscope.monitoring.criteria import criteria_of
-from etcdscope.sinks.matchers import parse_matchers
-from etcdscope.store.codec import FrameTally, decode, encode
+from etcdscope.tools.replay.recorded import Replayer
 
 SLOW_DISK = next(one for one in DETECTORS if one.id == "wal-fsync-slow")
 KNOWN = Acceptance(

@@ -9,9 +9,16 @@ from itertools import pairwise
 import pytest
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
-from etcdscope.diagnose.step import State, step
+from etcdscope.agent.monitoring.endpoints import RECHECK_DUPLICATES_SECONDS
+from etcdscope.agent.monitoring.engine import Engine
+from etcdscope.agent.monitoring.guarded_poll import TIMEOUT_GRACE_SECONDS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.core.scheduling.evaluations import REPOLL_SECONDS
+from etcdscope.core.scheduling.polls import APPLY_SECONDS
+from etcdscope.core.scheduling.profile import CHECK, SINGLE, Profile
+from etcdscope.core.scheduling.state import OVERDUE_SECONDS
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Event
 from etcdscope.model.persisted import KnownMember, PersistedState
@@ -34,13 +41,6 @@ from etcdscope.model.signal import (
     SINK_FAILING,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring.endpoints import RECHECK_DUPLICATES_SECONDS
-from etcdscope.monitoring.engine import Engine
-from etcdscope.monitoring.guarded_poll import TIMEOUT_GRACE_SECONDS
-from etcdscope.scheduling.evaluations import REPOLL_SECONDS
-from etcdscope.scheduling.polls import APPLY_SECONDS
-from etcdscope.scheduling.profile import CHECK, SINGLE, Profile
-from etcdscope.scheduling.state import OVERDUE_SECONDS
 
 HALF_A_SECOND = Schedule(interval=0.5, timeout=1.0)
 M1, M2 = "http://m1:2379", "http://m2:2379"

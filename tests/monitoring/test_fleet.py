@@ -14,31 +14,31 @@ from tests.sinks.fakes import FakeSink
 from tests.surfaces.states import LEADER_DOWN
 from tests.surfaces.watching import BEGAN, readings
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.monitoring.engine import Deliver, Engine
+from etcdscope.agent.monitoring.fleet import (
+    FIRST_RETRY_SECONDS,
+    MAX_RETRY_SECONDS,
+    ClusterWatcher,
+    SharedParts,
+)
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.persisted import PersistedStates
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.watcher_factory import WatcherFactory
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.families.members.member import member_down
-from etcdscope.diagnose.step import State, step
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.families.members.member import member_down
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.core.scheduling.profile import SINGLE
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID
-from etcdscope.monitoring.engine import Deliver, Engine
-from etcdscope.monitoring.fleet import (
-    FIRST_RETRY_SECONDS,
-    MAX_RETRY_SECONDS,
-    ClusterWatcher,
-    SharedParts,
-)
-from etcdscope.scheduling.profile import SINGLE
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.store.history import History
-from etcdscope.store.persisted import PersistedStates
 
 
 class Still:

@@ -6,8 +6,8 @@ import pytest
 from tests.monitoring.test_engine import M1, Fake
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
+from etcdscope.agent.monitoring.guarded_poll import poll_once
 from etcdscope.model.reading import Failure
-from etcdscope.monitoring.guarded_poll import poll_once
 
 
 @pytest.mark.parametrize(

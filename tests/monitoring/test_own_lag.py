@@ -3,13 +3,13 @@
 import pytest
 from tests.detect.windows import NOW
 
-from etcdscope.detect.facts.agent_lag import upper_ends
+from etcdscope.agent.monitoring.own_lag import with_ranges
+from etcdscope.core.detect.facts.agent_lag import upper_ends
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import LINEARIZABLE_OK, LINEARIZABLE_SECONDS, SERIALIZABLE_SECONDS
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.monitoring.own_lag import with_ranges
 
 READS = (Observation(LINEARIZABLE_SECONDS, 0.7), Observation(SERIALIZABLE_SECONDS, 0.3))
 PROBE = Reading(SourceName.PROBE, "m1", NOW - 1, 0.7, "a1", READS)

@@ -13,22 +13,22 @@ from tests.monitoring_stacks.recording import END
 from tests.monitoring_stacks.scraping import T0
 from tests.monitoring_stacks.stores import Paced
 
+from etcdscope.agent.monitoring.scraped import ScrapedEngine
+from etcdscope.agent.sources.prometheus.discovery import TargetDiscovery
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.live import Poller
+from etcdscope.agent.sources.prometheus.roster import ClusterRoster
+from etcdscope.agent.sources.prometheus.selectors import Scope
 from etcdscope.cli import main
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
+from etcdscope.clients.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import warnings_and_critical
-from etcdscope.monitoring.scraped import ScrapedEngine
-from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.sources.prometheus.discovery import TargetDiscovery
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import Poller
-from etcdscope.sources.prometheus.roster import ClusterRoster
-from etcdscope.sources.prometheus.selectors import Scope
-from etcdscope.surfaces import grafana
-from etcdscope.surfaces.rules.alerting import alerting_rules
-from etcdscope.surfaces.rules.recording import RECORDED
+from etcdscope.tools import dashboard as grafana
+from etcdscope.tools.rules.alerting import alerting_rules
+from etcdscope.tools.rules.recording import RECORDED
 
 EVALUATION_INTERVAL = 30
 

@@ -12,11 +12,11 @@ from tests.monitoring_stacks.stacks import KUBE_ETCD, PLAIN, labelled
 from tests.monitoring_stacks.stores import PROMETHEUS, VICTORIA_METRICS, database, write_samples
 from tests.sinks.fakes import receiving
 
-from etcdscope.detect.scrapes.cluster import ESSENTIAL_METRICS
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.targets import Target
+from etcdscope.clients.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.core.detect.scrapes.cluster import ESSENTIAL_METRICS
 from etcdscope.model.records import replace
-from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.targets import Target
 
 pytestmark = pytest.mark.system
 

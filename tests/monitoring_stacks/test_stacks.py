@@ -11,7 +11,7 @@ from tests.monitoring_stacks.stacks import STACKS, labelled
 from tests.monitoring_stacks.stores import PROMETHEUS, VICTORIA_METRICS, database, write_samples
 
 from etcdscope.model.records import replace
-from etcdscope.surfaces.rules.alerting import RuleSettings
+from etcdscope.tools.rules.alerting import RuleSettings
 
 pytestmark = pytest.mark.system
 

@@ -6,7 +6,7 @@ import pytest
 from tests.simulation.machine import virtual_machine
 from tests.virtual_time import VirtualClock, VirtualLoop
 
-from etcdscope.net.deadline import POLL_CLOCK, Deadline
+from etcdscope.clients.net.deadline import POLL_CLOCK, Deadline
 from etcdscope.runtime.clock import SystemClock
 
 

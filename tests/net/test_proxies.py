@@ -1,6 +1,6 @@
 import pytest
 
-from etcdscope.net.proxies import proxy_for
+from etcdscope.clients.net.proxies import proxy_for
 
 
 @pytest.mark.parametrize(

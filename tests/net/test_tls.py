@@ -13,11 +13,11 @@ from datetime import timedelta
 import pytest
 
 from etcdscope.cli.process.running import run
-from etcdscope.etcd.failures import to_etcd_error
+from etcdscope.clients.etcd.failures import to_etcd_error
+from etcdscope.clients.net import http2
+from etcdscope.clients.net.endpoint import Endpoint
+from etcdscope.clients.net.http_connection import FragmentedAnswerError, HttpConnection, dial
 from etcdscope.model.reading import Failure
-from etcdscope.net import http2
-from etcdscope.net.endpoint import Endpoint
-from etcdscope.net.http_connection import FragmentedAnswerError, HttpConnection, dial
 from etcdscope_lab.certificates import Authority
 
 HOST = "127.0.0.1"

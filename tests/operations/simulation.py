@@ -7,12 +7,12 @@ from random import Random
 
 from tests.virtual_time import VirtualClock, VirtualLoop
 
-from etcdscope.etcd.caller import OutcomeUnknownError
+from etcdscope.clients.etcd.caller import OutcomeUnknownError
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.plan import NOSPACE, ClusterState, MemberFacts
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.operations.executor import PlanExecutor
+from etcdscope.tools.operations.executor import PlanExecutor
 
 MIB = 1 << 20
 ALARM = (Alarm(NOSPACE, "a1"),)

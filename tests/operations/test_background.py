@@ -5,12 +5,12 @@ from itertools import permutations
 import pytest
 from tests.detect.windows import NOW
 
-from etcdscope.diagnose.step import State, step
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import FS_FREE, MEMBER_LIST, VERSION
 from etcdscope.model.source import SourceName
-from etcdscope.operations.background import awaits_disk_space, background_of
+from etcdscope.tools.operations.background import awaits_disk_space, background_of
 
 URL = "http://m1:2379"
 LISTED = MemberList((Member("a1", "m1", ("http://m1:2380",), (URL,)),), linearizable=True)

@@ -10,7 +10,7 @@ from tests.e2e.commands import run
 from tests.versions import is_before
 
 from etcdscope.model.plan import ClusterState, MemberFacts
-from etcdscope.operations.local_files import with_local_files
+from etcdscope.tools.operations.local_files import with_local_files
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded

@@ -6,12 +6,12 @@ from functools import partial
 import pytest
 from tests.operations.simulation import ALARM, MIB, Simulation, cluster_of, simulate
 
+from etcdscope.core.runbooks.fix import QUOTA_EXHAUSTED, plan_fix
+from etcdscope.core.runbooks.space import plan_defragmentation
 from etcdscope.model.plan import Compact, Defragment, Precondition, SpacePolicy
 from etcdscope.model.records import replace
-from etcdscope.operations.actions import achieved
-from etcdscope.operations.executor import ExecutionError
-from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix
-from etcdscope.runbooks.space import plan_defragmentation
+from etcdscope.tools.operations.actions import achieved
+from etcdscope.tools.operations.executor import ExecutionError
 
 FIX = partial(plan_fix, causes={QUOTA_EXHAUSTED})
 ROUND = ["defragment m2", "defragment m3", "move", "defragment m1"]

@@ -15,11 +15,11 @@ from tests.live.test_operations import alarms, completed, spec
 from tests.operations.simulation import ALARM, MIB, cluster_of
 from tests.undelete.running import step
 
-from etcdscope.backup.covering import covering_backup
-from etcdscope.operations.history_snapshot import defragmentation_reserve
-from etcdscope.runbooks.preconditions import WAL_FILE_BYTES, defragmentation_bytes
-from etcdscope.runbooks.space import plan_reclaim
-from etcdscope.surfaces.operation.objects import schema
+from etcdscope.core.runbooks.preconditions import WAL_FILE_BYTES, defragmentation_bytes
+from etcdscope.core.runbooks.space import plan_reclaim
+from etcdscope.tools.backup.covering import covering_backup
+from etcdscope.tools.operations.history_snapshot import defragmentation_reserve
+from etcdscope.tools.operations.objects import schema
 from etcdscope_lab.access import caller_of, flags_of
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.gateway import encoded

@@ -5,10 +5,10 @@ from random import Random
 import pytest
 from tests.detect.traffic import scrapes
 
-from etcdscope.detect.facts.arrivals import keepalive_period
+from etcdscope.core.detect.facts.arrivals import keepalive_period
 from etcdscope.model.links import links_among
 from etcdscope.model.margin import FollowerLinks
-from etcdscope.operations.link_probe import follower_links
+from etcdscope.tools.operations.link_probe import follower_links
 
 
 def links(pairs):

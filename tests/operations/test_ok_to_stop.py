@@ -2,22 +2,22 @@ import pytest
 from tests.operations.simulation import cluster_of, simulate
 from tests.virtual_time import VirtualClock
 
-from etcdscope.etcd.answers import Status
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.clients.etcd.answers import Status
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.core.runbooks.leadership import plan_leader_move
+from etcdscope.core.runbooks.space import plan_defragmentation
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import NOSPACE, MemberFacts, SpacePolicy
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.restart import RestartOutlook, RestartProblem
-from etcdscope.operations.background import Background
-from etcdscope.operations.link_probe import MAX_SECONDS, measure_links, with_links
-from etcdscope.operations.member_probe import MemberProbe
-from etcdscope.operations.observer import state_of
-from etcdscope.operations.ok_to_stop import may_stop, wait_until_ok
-from etcdscope.runbooks.leadership import plan_leader_move
-from etcdscope.runbooks.space import plan_defragmentation
-from etcdscope.surfaces.operation.text import quorum_effect
+from etcdscope.tools.operations.background import Background
+from etcdscope.tools.operations.link_probe import MAX_SECONDS, measure_links, with_links
+from etcdscope.tools.operations.member_probe import MemberProbe
+from etcdscope.tools.operations.observer import state_of
+from etcdscope.tools.operations.ok_to_stop import may_stop, wait_until_ok
+from etcdscope.tools.operations.text import quorum_effect
 
 M2_M3 = frozenset({("a2", "a3")})
 CUT, SUSPECT, UNSEEN = (FollowerLinks(**{kind: M2_M3}) for kind in ("cut", "suspect", "unseen"))

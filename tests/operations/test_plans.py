@@ -3,6 +3,10 @@
 import pytest
 from tests.operations.simulation import ALARM, MIB, cluster_of
 
+from etcdscope.core.runbooks.fix import plan_fix, plan_member_fix
+from etcdscope.core.runbooks.leadership import plan_leader_move
+from etcdscope.core.runbooks.preconditions import assess
+from etcdscope.core.runbooks.space import plan_defragmentation, plan_reclaim
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.sizes import parse_size
 from etcdscope.model.cluster import Alarm
@@ -15,15 +19,11 @@ from etcdscope.model.plan import (
     SpacePolicy,
 )
 from etcdscope.model.records import replace
-from etcdscope.operations.member_names import find_member
-from etcdscope.operations.member_probe import MaintenanceMetrics, parse_metrics
-from etcdscope.operations.ok_to_stop import may_stop
-from etcdscope.runbooks.caveats import unchecked
-from etcdscope.runbooks.fix import plan_fix, plan_member_fix
-from etcdscope.runbooks.leadership import plan_leader_move
-from etcdscope.runbooks.preconditions import assess
-from etcdscope.runbooks.space import plan_defragmentation, plan_reclaim
-from etcdscope.surfaces.operation.text import quorum_effect
+from etcdscope.tools.operations.caveats import unchecked
+from etcdscope.tools.operations.member_names import find_member
+from etcdscope.tools.operations.member_probe import MaintenanceMetrics, parse_metrics
+from etcdscope.tools.operations.ok_to_stop import may_stop
+from etcdscope.tools.operations.text import quorum_effect
 
 DOWN, LEARNER, SLOW = {"up": False}, {"is_learner": True}, {"slow_disk": True}
 

@@ -6,13 +6,13 @@ import pytest
 from tests.operations.simulation import ALARM, MIB, cluster_of
 from tests.sinks.fakes import incident
 
-from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.core.runbooks.fix import QUOTA_EXHAUSTED, plan_fix
 from etcdscope.model.plan import Compact, Defragment, Disarm, MoveLeader, Precondition, SpacePolicy
-from etcdscope.runbooks.caveats import ending
-from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix
-from etcdscope.runbooks.skipped import skipped_actions
-from etcdscope.surfaces.operation.objects import operation_object
-from etcdscope.surfaces.operation.text import result_lines
+from etcdscope.tools.operations.caveats import ending
+from etcdscope.tools.operations.objects import operation_object
+from etcdscope.tools.operations.results import OperationResult, OperationStatus
+from etcdscope.tools.operations.skipped import skipped_actions
+from etcdscope.tools.operations.text import result_lines
 
 FIX = partial(plan_fix, causes={QUOTA_EXHAUSTED})
 DOWNTIME = SpacePolicy(waived=frozenset({Precondition.QUORUM_KEEPS_SERVING}))

@@ -2,8 +2,8 @@
 
 from tests.operations.simulation import cluster_of
 
+from etcdscope.core.runbooks.space import plan_defragmentation
 from etcdscope.model.plan import Defragment, MoveLeader, SpacePolicy
-from etcdscope.runbooks.space import plan_defragmentation
 
 UNSAFE = {"fsync_off": True, "fsync_seconds": 0.0}
 EVERY_MEMBER = SpacePolicy(min_free_ratio=0.0, min_free_bytes=0)

@@ -9,16 +9,16 @@ from pathlib import Path
 from tests.simulation.run import agent_of
 from tests.simulation.scenario import parse
 
-from etcdscope.app.report_text import report_text
-from etcdscope.diagnose.step import State
+from etcdscope.agent.sinks.notification import Notification
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.store.archive import Archive
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Incident
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.notification import Notification
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.server import serving
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.handle import ONLY, ClusterHandle
+from etcdscope.ui.web.server import serving
 
 # Seconds of the scenario: the fault begins after a healthy minute, and outlasts the chat's wait.
 START, LOOK, END = 62, 142, 250

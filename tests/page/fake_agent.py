@@ -15,12 +15,12 @@ from aiohttp import web
 from tests.disruptions import stop
 from tests.page import fake_data, keyspaces, stories
 
-from etcdscope.diagnose.period.answer import around, period_answer
-from etcdscope.diagnose.period.facts import Stored
+from etcdscope.agent.views.period_lines import NO_LINES
+from etcdscope.core.diagnose.period.answer import around, period_answer
+from etcdscope.core.diagnose.period.facts import Stored
 from etcdscope.model.disruption import ServiceRecord
-from etcdscope.surfaces.view.period_lines import NO_LINES
-from etcdscope.surfaces.web import assets, learning, pasting, receivers, times
-from etcdscope.surfaces.web.routes import BASE, UNKNOWN_CLUSTER
+from etcdscope.ui.web import assets, learning, pasting, receivers, times
+from etcdscope.ui.web.routes import BASE, UNKNOWN_CLUSTER
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 

@@ -7,7 +7,7 @@ import aiohttp
 from aiohttp import web
 from tests.etcd.servers import free_port
 
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.server import serving
 
 # A test may advance the browser's clock, which the agent's own heartbeats would not keep up with.
 HEARTBEAT_S = 0.2

@@ -10,10 +10,10 @@ from bench.availability.story import KEY, Fault, Story
 from tests.page.conftest import DESKTOP, PHONE
 from tests.surfaces.test_month import NOW, STORY, TARGET, at
 
-from etcdscope.diagnose.step import State
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.agent.store.archive import Archive
+from etcdscope.core.diagnose.step import State
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow, pytest.mark.asyncio(loop_scope="session")]
 VIEW = "/#/c/prod/availability"

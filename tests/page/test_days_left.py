@@ -6,15 +6,15 @@ import pytest
 from tests.store.weeks import DAY, past, write_history
 from tests.surfaces.test_view import NAMES, readings, status
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.agent.sources.baseline import BaselineSource
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.past_hours import stored_hours
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.sources.baseline import BaselineSource
-from etcdscope.store.archive import Archive
-from etcdscope.store.past_hours import stored_hours
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow, pytest.mark.asyncio(loop_scope="session")]
 SIZE, QUOTA = 1e9, 2e9

@@ -12,8 +12,8 @@ from tests.page import fake_data, stories
 from tests.page.conftest import PHONE
 from tests.page.fake_agent import FakeAgent
 
+from etcdscope.agent.sinks.matchers import all_match, parse_matchers
 from etcdscope.model.text import formatting
-from etcdscope.sinks.matchers import all_match, parse_matchers
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow, pytest.mark.asyncio(loop_scope="session")]
 

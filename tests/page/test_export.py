@@ -10,7 +10,7 @@ from tests.e2e.history import until_stored
 from tests.e2e.test_workers import levels
 from tests.masking.contents import unpacked
 
-from etcdscope.store.recording import open_recording
+from etcdscope.agent.store.recording import open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]

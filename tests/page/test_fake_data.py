@@ -7,8 +7,8 @@ import msgspec
 import pytest
 from tests.page import fake_data, keyspaces, stories
 
-from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
-from etcdscope.surfaces.view import shapes
+from etcdscope.agent.views import shapes
+from etcdscope.tools.registry.objects import DiffObject, RegistryObject
 
 NOW = time.time()
 

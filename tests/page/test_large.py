@@ -8,7 +8,7 @@ from tests.deadline import HANG_S
 from tests.page import fake_data, stories
 from tests.page.fake_agent import FakeAgent, fleet
 
-from etcdscope.surfaces.web import assets
+from etcdscope.ui.web import assets
 
 pytestmark = pytest.mark.browser
 in_browser = pytest.mark.asyncio(loop_scope="session")

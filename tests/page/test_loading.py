@@ -13,10 +13,10 @@ from tests.page.slow_agent import SlowAgent
 from tests.surfaces.test_past_keys import FULL, REPAIRED, directory, handle  # noqa: F401 - a fixture
 from tests.surfaces.watching import BEGAN
 
-from etcdscope.model.commands.changes import ChangeSummary
+from etcdscope.agent.store.archive import Archive
+from etcdscope.model.changes.summary import ChangeSummary
 from etcdscope.model.records import replace
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.ui.web.handle import ClusterHandle
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow, pytest.mark.asyncio(loop_scope="session")]
 

@@ -13,7 +13,7 @@ from scripts.site.contents import read_contents
 from scripts.site.github_markdown import anchors
 from tests.page.conftest import PHONE
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
 
 pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
 

@@ -10,15 +10,15 @@ from tests.surfaces.states import incident
 from tests.surfaces.test_past_keys import FULL, REPAIRED, directory, handle  # noqa: F401 - a fixture
 from tests.surfaces.watching import BEGAN
 
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.verdict import verdict
-from etcdscope.model.commands.changes import ChangeRow, ChangeSummary
+from etcdscope.agent.store.archive import Archive
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.verdict import verdict
+from etcdscope.model.changes.summary import ChangeRow, ChangeSummary
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.records import replace
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
 

@@ -15,7 +15,7 @@ from tests.page.conftest import DESKTOP, PHONE
 from tests.undelete.control_plane import control_plane
 from tests.undelete.running import kv
 
-from etcdscope.sources.registry.source import FIRST_SCAN_DELAY_SECONDS
+from etcdscope.agent.sources.registry.source import FIRST_SCAN_DELAY_SECONDS
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 

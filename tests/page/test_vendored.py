@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-import etcdscope.surfaces.web
+import etcdscope.ui.web
 
-VENDOR = Path(etcdscope.surfaces.web.__file__).parent / "page" / "vendor"
+VENDOR = Path(etcdscope.ui.web.__file__).parent / "page" / "vendor"
 TABLE: list[dict[str, Any]] = tomllib.loads((VENDOR / "vendored.toml").read_text())["file"]
 WORDS = {"MIT": "Permission is hereby granted, free of charge", "Apache-2.0": "Apache License"}
 

@@ -3,10 +3,8 @@
 from collections.abc import Iterator
 from functools import cache
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Remedy
-from etcdscope.reference import (
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import (
     alerts,
     errors,
     flags,
@@ -17,8 +15,10 @@ from etcdscope.reference import (
     steps,
     terms,
 )
-from etcdscope.reference.entries import Variant
-from etcdscope.runbooks.advice import advise
+from etcdscope.core.reference.entries import Variant
+from etcdscope.core.runbooks.advice import advise
+from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Remedy
 
 PLACES = ("", *places())
 

@@ -6,12 +6,12 @@ from itertools import takewhile
 import pytest
 from tests.paste.advice import PLACES, advised, commands, lists
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import places, situations, steps
+from etcdscope.core.reference import steps as shared_steps
+from etcdscope.core.runbooks.advice import advise
 from etcdscope.model.incident import Step
-from etcdscope.reference import places, situations, steps
-from etcdscope.reference import steps as shared_steps
-from etcdscope.runbooks.advice import advise
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 IN_CONTAINERS = [name for name, place in places().items() if "$ alias " in place.etcdctl]
 NOWHERE = {

@@ -12,7 +12,7 @@ import pytest
 from jsonschema import validate
 
 from etcdscope.cli import main
-from etcdscope.etcd.logs import bundles
+from etcdscope.clients.etcd.logs import bundles
 from etcdscope.inputs import trees
 
 ROOT = Path(__file__).parents[2]

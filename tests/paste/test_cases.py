@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.cli.diagnose.explain_input import explained
-from etcdscope.reference import errors, messages, places, situations
-from etcdscope.reference import steps as written
-from etcdscope.runbooks.advice import advise
-from etcdscope.surfaces.explain.page import ManualPage
+from etcdscope.cli.commands.explain_input import explained
+from etcdscope.core.reference import errors, messages, places, situations
+from etcdscope.core.reference import steps as written
+from etcdscope.core.runbooks.advice import advise
+from etcdscope.tools.explain.page import ManualPage
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "cases"
 # Case: the answer's name; what its steps must say, in this order; what they must never say.

@@ -14,7 +14,7 @@ from jsonschema import Draft202012Validator
 from tests.paste.test_cases import CASES, path
 
 from etcdscope.cli import main
-from etcdscope.cli.diagnose.explain_input import ExplainArguments, explained, parse_arguments
+from etcdscope.cli.commands.explain_input import ExplainArguments, explained, parse_arguments
 
 SCHEMA = Path(__file__).parents[2] / "schemas" / "explain.schema.json"
 UNKNOWN = '{"level":"error","caller":"embed/etcd.go:1","msg":"the flux capacitor broke"}'

@@ -4,10 +4,10 @@ import textwrap
 
 import pytest
 
-from etcdscope.paste.diagnosis import diagnose
-from etcdscope.paste.reading.evidence import PastedText
-from etcdscope.reference import errors
-from etcdscope.surfaces.explain.answers import answer_text as answer
+from etcdscope.core.reference import errors
+from etcdscope.tools.explain.answers import answer_text as answer
+from etcdscope.tools.explain.paste.diagnosis import diagnose
+from etcdscope.tools.explain.paste.reading.evidence import PastedText
 
 MEMBERS = """\
 a100000000000001, started, oak, https://192.0.2.11:2380, https://192.0.2.11:2379, false

@@ -13,10 +13,10 @@ from tests.paste.test_kinds import KINDS
 from tests.paste.test_outputs import OUTPUTS
 from tests.paste.test_whole_logs import start_of
 
-from etcdscope.etcd.logs.wrappings import unwrap_csv_row
-from etcdscope.paste.cleanup.joined_lines import split_joined_lines
-from etcdscope.paste.cleanup.markup import strip_markup
-from etcdscope.paste.outputs.reader import parse_output
+from etcdscope.clients.etcd.logs.wrappings import unwrap_csv_row
+from etcdscope.tools.explain.paste.cleanup.joined_lines import split_joined_lines
+from etcdscope.tools.explain.paste.cleanup.markup import strip_markup
+from etcdscope.tools.explain.paste.outputs.reader import parse_output
 
 LOGS = ("01", "03", "06", "13", "16", "20", "24", "30", "32", "45")
 

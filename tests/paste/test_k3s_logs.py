@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.paste.test_cases import answer, steps
 
-from etcdscope.paste.reading.origins import split_by_origin
+from etcdscope.tools.explain.paste.reading.origins import split_by_origin
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "k3s"
 HEALED = {

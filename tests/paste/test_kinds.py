@@ -10,10 +10,10 @@ import pytest
 from tests.paste.advice import variants
 from tests.paste.test_cases import answer, steps
 
-from etcdscope.cli.diagnose.explain_input import explained
-from etcdscope.paste.ranking.ranks import RESOLVED_RANK
-from etcdscope.reference import places, situations
-from etcdscope.reference.entries import Variant
+from etcdscope.cli.commands.explain_input import explained
+from etcdscope.core.reference import places, situations
+from etcdscope.core.reference.entries import Variant
+from etcdscope.tools.explain.paste.ranking.ranks import RESOLVED_RANK
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "kinds"
 KINDS = [

@@ -5,9 +5,9 @@ import json
 import pytest
 from tests.paste.test_cases import answer, path, steps
 
-from etcdscope.paste.cleanup.truncation import close_json
-from etcdscope.reference import messages
-from etcdscope.surfaces.explain.page import COMMANDS
+from etcdscope.core.reference import messages
+from etcdscope.tools.explain.page import COMMANDS
+from etcdscope.tools.explain.paste.cleanup.truncation import close_json
 
 
 def zap(level: str, message: str, **fields: str) -> str:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.inputs.packings import PACKINGS, tarred, zipped
 
-from etcdscope.cli.diagnose.explain_input import explained
+from etcdscope.cli.commands.explain_input import explained
 
 RECORDED = Path(__file__).parents[1] / "recorded"
 CASES = sorted((RECORDED / "cases").iterdir())

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.paste.diagnosis import diagnose
-from etcdscope.paste.outputs.reader import parse_output
-from etcdscope.paste.outputs.transcripts import outputs_in
-from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.tools.explain.paste.diagnosis import diagnose
+from etcdscope.tools.explain.paste.outputs.reader import parse_output
+from etcdscope.tools.explain.paste.outputs.transcripts import outputs_in
+from etcdscope.tools.explain.paste.reading.evidence import PastedText
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "etcdctl"
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.paste.test_cases import answer
 
-from etcdscope.etcd.logs.reader import Reader
+from etcdscope.clients.etcd.logs.reader import Reader
 from etcdscope.model.text.redact import without_passwords
 
 OLD = "2024-01-01 10:00:00.000001 W | pkg/flags: unrecognized environment variable "

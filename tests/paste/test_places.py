@@ -8,14 +8,14 @@ import pytest
 from tests.paste.test_cases import answer, steps
 
 from etcdscope.cli import MISUSED, main
+from etcdscope.core.reference import places
+from etcdscope.core.reference import steps as written
+from etcdscope.core.runbooks.advice import advise
 from etcdscope.model.knowledge.place import PLATFORM_BY_PATH
-from etcdscope.paste.platform import detect_platform
-from etcdscope.paste.reading.evidence import PastedText
-from etcdscope.reference import places
-from etcdscope.reference import steps as written
-from etcdscope.runbooks.advice import advise
-from etcdscope.surfaces.explain.answers import answer_text
-from etcdscope.surfaces.explain.placing import place_of_host
+from etcdscope.tools.explain.answers import answer_text
+from etcdscope.tools.explain.paste.platform import detect_platform
+from etcdscope.tools.explain.paste.reading.evidence import PastedText
+from etcdscope.tools.explain.placing import place_of_host
 
 DAMAGED = '{"level":"fatal","msg":"discovery failed","error":"walpb: crc mismatch"}'
 

@@ -5,7 +5,7 @@ import re
 import pytest
 from tests.paste.test_cases import answer
 
-from etcdscope.reference import situations
+from etcdscope.core.reference import situations
 
 SYMPTOMS = {
     "k3s waits": 'level=error msg="Failed to test etcd connection: context deadline exceeded"',

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from tests.paste.test_cases import answer
 
-from etcdscope.cli.diagnose.explain_input import explained
-from etcdscope.paste.diagnosis import diagnose
-from etcdscope.paste.reading.origins import OriginSorter, split_by_origin
+from etcdscope.cli.commands.explain_input import explained
+from etcdscope.tools.explain.paste.diagnosis import diagnose
+from etcdscope.tools.explain.paste.reading.origins import OriginSorter, split_by_origin
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "terminals"
 

@@ -8,11 +8,11 @@ import pytest
 from tests.paste.test_cases import answer, steps
 from tests.paste.test_kinds import KINDS
 
-from etcdscope.cli.diagnose import explain_input
-from etcdscope.paste.ranking.causality import SYMPTOMS
-from etcdscope.reference import errors, messages, situations
-from etcdscope.surfaces.explain.rendering import short_page
-from etcdscope.surfaces.explain.summary import summary
+from etcdscope.cli.commands import explain_input
+from etcdscope.core.reference import errors, messages, situations
+from etcdscope.tools.explain.paste.ranking.causality import SYMPTOMS
+from etcdscope.tools.explain.rendering import short_page
+from etcdscope.tools.explain.summary import summary
 
 IDS = ("8211f1d0f64f3269", "91bc3c398fb3c146", "fd422379fda50e48")
 MEMBERS = "".join(

@@ -7,10 +7,10 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.etcd.settings import Security
-from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient, checked_url
-from etcdscope.prometheus.errors import PrometheusError, of_status
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.prometheus.client import PrometheusAccess, PrometheusClient, checked_url
+from etcdscope.clients.prometheus.errors import PrometheusError, of_status
 
 
 @pytest.fixture

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from etcdscope.etcd.logs.messages import recognise
+from etcdscope.clients.etcd.logs.messages import recognise
+from etcdscope.core.reference import errors, messages
 from etcdscope.model.values.logs import UNKNOWN
-from etcdscope.reference import errors, messages
 
 INVENTORY = Path(__file__).parents[1] / "recorded/etcd-messages.tsv"
 

@@ -11,13 +11,20 @@ import msgspec
 import pytest
 import re2
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.facts.refusals import ERRORS_BY_CODE_AND_METHOD, MEMBER_FAULT_ERRORS
-from etcdscope.etcd.logs.messages import expand_placeholders, matches_template
-from etcdscope.model.knowledge.grpc_codes import BY_NAME, CODES
-from etcdscope.model.values import logs
-from etcdscope.reference import KINDS, codes, errors, messages, metrics, places, situations, steps
-from etcdscope.reference.entries import (
+from etcdscope.clients.etcd.logs.messages import expand_placeholders, matches_template
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.facts.refusals import ERRORS_BY_CODE_AND_METHOD, MEMBER_FAULT_ERRORS
+from etcdscope.core.reference import (
+    KINDS,
+    codes,
+    errors,
+    messages,
+    metrics,
+    places,
+    situations,
+    steps,
+)
+from etcdscope.core.reference.entries import (
     AlertEntry,
     Entry,
     ErrorEntry,
@@ -27,9 +34,11 @@ from etcdscope.reference.entries import (
     OwnSteps,
     TermEntry,
 )
-from etcdscope.reference.tables import TABLES, built_table, files, parsed
-from etcdscope.runbooks.advice import advise
-from etcdscope.surfaces.explain import explain
+from etcdscope.core.reference.tables import TABLES, built_table, files, parsed
+from etcdscope.core.runbooks.advice import advise
+from etcdscope.model.knowledge.grpc_codes import BY_NAME, CODES
+from etcdscope.model.values import logs
+from etcdscope.tools.explain import explain
 
 CAUSES = {detector.id for detector in DETECTORS}
 STEPS = msgspec.json.decode(built_table("steps"), type=dict[str, OwnSteps])

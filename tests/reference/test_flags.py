@@ -6,8 +6,8 @@ import subprocess
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.reference import flags
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.core.reference import flags
+from etcdscope.tools.explain.answers import answer_text
 from etcdscope_lab.programs import find
 
 LISTED = re.compile(r"^ +--([\w-]+)(?: '?(.*?)'?)?$", re.MULTILINE)

@@ -5,10 +5,10 @@ from string import Formatter
 import pytest
 from tests.detect.test_catalog import BLANKS
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.reference import look_alike_pairs
-from etcdscope.reference.entries import LookAlikeEntry
-from etcdscope.reference.lookalikes import PAIR_SEPARATOR, look_alikes, next_test
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import look_alike_pairs
+from etcdscope.core.reference.entries import LookAlikeEntry
+from etcdscope.core.reference.lookalikes import PAIR_SEPARATOR, look_alikes, next_test
 
 IDS = frozenset(d.id for d in DETECTORS)
 TABLE = {frozenset(name.split(PAIR_SEPARATOR)): row for name, row in look_alike_pairs().items()}

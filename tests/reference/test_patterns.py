@@ -6,10 +6,10 @@ import pytest
 from tests.growth import SQUARE, growth
 from tests.paste.test_cases import FOLDER
 
-from etcdscope.etcd.logs.messages import expand_placeholders
-from etcdscope.paste.reading.evidence import PastedText
-from etcdscope.reference import messages, places, situations
-from etcdscope.reference.patterns import Patterns
+from etcdscope.clients.etcd.logs.messages import expand_placeholders
+from etcdscope.core.reference import messages, places, situations
+from etcdscope.core.reference.patterns import Patterns
+from etcdscope.tools.explain.paste.reading.evidence import PastedText
 
 MESSAGES = [expand_placeholders(pattern) for one in messages().values() for pattern in one.patterns]
 SITUATIONS = [

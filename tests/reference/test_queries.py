@@ -2,7 +2,7 @@
 
 import promql_parser
 
-from etcdscope.reference import alerts, situations, steps
+from etcdscope.core.reference import alerts, situations, steps
 
 
 def is_query(text):

@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from etcdscope.reference import KINDS
-from etcdscope.reference.entries import OwnSteps
-from etcdscope.reference.tables import TABLES, files
+from etcdscope.core.reference import KINDS
+from etcdscope.core.reference.entries import OwnSteps
+from etcdscope.core.reference.tables import TABLES, files
 
 ROOT = Path(__file__).parents[2]
 SCHEMAS = ROOT / "schemas" / "reference"

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from etcdscope.reference import places, step, steps
-from etcdscope.reference.tables import TABLES, table
-from etcdscope.runbooks.advice import advise
-from etcdscope.surfaces.explain.relevance import KUBERNETES, platforms_in, relevant_steps
-from etcdscope.surfaces.explain.summary import is_heading
+from etcdscope.core.reference import places, step, steps
+from etcdscope.core.reference.tables import TABLES, table
+from etcdscope.core.runbooks.advice import advise
+from etcdscope.tools.explain.relevance import KUBERNETES, platforms_in, relevant_steps
+from etcdscope.tools.explain.summary import is_heading
 
 
 @pytest.mark.parametrize(

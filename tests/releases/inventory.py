@@ -5,14 +5,14 @@ import re
 from dataclasses import fields
 from pathlib import Path
 
-from etcdscope.cli import commands
+from etcdscope.agent.sinks.receivers import receivers
+from etcdscope.agent.sinks.receivers.webhook import SECRET_VARIABLE
+from etcdscope.cli import command_tree as commands
+from etcdscope.cli.commands.serve_settings import Agent, agent_settings
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import Agent, agent_settings
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.etcd.settings import access_from
+from etcdscope.clients.etcd.settings import access_from
+from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.model.signal import TABLE, Kind
-from etcdscope.sinks.receivers import receivers
-from etcdscope.sinks.receivers.webhook import SECRET_VARIABLE
 
 ROOT = Path(__file__).parents[2]
 SCHEMAS = ROOT / "schemas"

@@ -23,8 +23,8 @@ from tests.releases.test_stored_data import sql
 from tests.store.test_summaries import run_agent
 from tests.store.weeks import DAY
 
-from etcdscope.store.facts import plain
-from etcdscope.store.stored_types import STORED_TYPES
+from etcdscope.agent.store.facts import plain
+from etcdscope.agent.store.stored_types import STORED_TYPES
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 

@@ -9,7 +9,7 @@ from tests.e2e.agents import Receiver, agent
 from tests.e2e.test_pair import ENVIRON, call, has
 from tests.etcd.servers import free_port
 
-from etcdscope.sinks.pair.absence import FRESH_SECONDS
+from etcdscope.agent.sinks.pair.absence import FRESH_SECONDS
 
 
 async def observe_as_pair(lab, data_dir):

@@ -2,8 +2,8 @@
 
 import pytest
 
+from etcdscope.cli.commands.serve_settings import agent_settings
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.monitor.agent_settings import agent_settings
 
 CLUSTER = '[clusters.prod]\nendpoints = ["http://127.0.0.1:2379"]\n'
 CLUSTER_TEXTS = (

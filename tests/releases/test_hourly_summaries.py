@@ -8,10 +8,10 @@ from tests.releases.test_stored_data import sql
 from tests.store.test_summaries import run_agent
 from tests.store.weeks import DAY
 
+from etcdscope.agent.store import charts
+from etcdscope.agent.store.database import FILE, open_for_reading, rows
+from etcdscope.agent.views.charts import CHARTS
 from etcdscope.model.records import replace
-from etcdscope.store import charts
-from etcdscope.store.database import FILE, open_for_reading, rows
-from etcdscope.surfaces.view.charts import CHARTS
 
 FIRST_FORMAT_WITH_SUMMARIES = 5
 CHARTED = sorted({(signal.name, chart.how) for chart in CHARTS for signal in chart.signals})

@@ -12,6 +12,7 @@ from tests.releases.record import RELEASES
 from tests.sinks.fakes import FakeClock
 from tests.surfaces.test_web import AT, OWN_HEALTH, incident, state
 
+from etcdscope.agent.sinks.outbox import Outbox
 from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
@@ -20,9 +21,8 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.vitals import VitalSign
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.surfaces.web.control import AgentControl, ReloadStatus
-from etcdscope.surfaces.web.exposition import exposition
+from etcdscope.ui.web.control import AgentControl, ReloadStatus
+from etcdscope.ui.web.exposition import exposition
 
 CHANGELOG = (ROOT / "CHANGELOG.md").read_text()
 # The changelog begins with the version in progress, which counts too once it has been recorded.

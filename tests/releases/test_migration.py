@@ -7,13 +7,13 @@ from math import inf
 import pytest
 from tests.releases.test_stored_data import sql
 
-from etcdscope.app.report_text import report_text
-from etcdscope.model.commands.report import ReportRequest
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.database import FILE, open_for_reading, open_for_writing
+from etcdscope.agent.store.persisted import MEMORY
+from etcdscope.agent.store.schema import FORMAT
 from etcdscope.model.protocols import StoreError
-from etcdscope.store.archive import Archive
-from etcdscope.store.database import FILE, open_for_reading, open_for_writing
-from etcdscope.store.persisted import MEMORY
-from etcdscope.store.schema import FORMAT
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.tools.report.request import ReportRequest
 
 TABLES = "SELECT name FROM pragma_table_list WHERE name NOT LIKE 'sqlite%'"
 

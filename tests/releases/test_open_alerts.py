@@ -9,11 +9,11 @@ from tests.sinks.receivers.test_on_call import to_pagerduty
 from tests.sinks.receivers.test_pagerduty import send
 from tests.sinks.services import pagerduty
 
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.queue_file import QueueFile
+from etcdscope.agent.sinks.tracking import ClusterLabels, TrackedIncident
 from etcdscope.model.finding import Severity
 from etcdscope.model.records import replace
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.queue_file import QueueFile
-from etcdscope.sinks.tracking import ClusterLabels, TrackedIncident
 
 
 def open_incidents(path):
@@ -26,7 +26,7 @@ def open_incidents(path):
 async def test_an_upgrade_neither_pages_again_nor_leaves_an_alert_open(
     release, worsens, monkeypatch
 ):
-    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 0)  # no writer runs
+    monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", 0)  # no writer runs
     path = release / "single" / "queue.db"
     for tracked in open_incidents(path):  # version 0.1 has saved none
         ((name, last),) = tracked.sent.items()

@@ -6,11 +6,11 @@ from math import inf
 
 import pytest
 
-from etcdscope.app.report_text import report_text
-from etcdscope.model.commands.report import ReportRequest
-from etcdscope.store.archive import Archive
-from etcdscope.store.stored_clusters import stored_clusters
-from etcdscope.surfaces.report.history import incidents_of
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.stored_clusters import stored_clusters
+from etcdscope.tools.report.history import incidents_of
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.tools.report.request import ReportRequest
 
 
 async def answer_about_the_outage(release):

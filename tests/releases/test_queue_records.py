@@ -5,9 +5,9 @@ from contextlib import closing
 import msgspec
 from tests.sinks.fakes import FakeClock
 
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.queue import Queue
-from etcdscope.sinks.queue_file import QueueFile
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.queue import Queue
+from etcdscope.agent.sinks.queue_file import QueueFile
 
 
 def field_paths(value):

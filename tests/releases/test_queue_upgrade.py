@@ -17,26 +17,26 @@ from tests.sinks.services import AIOSMTPD_WARNING, mail_server, pagerduty
 from tests.sinks.test_queue import saved
 from tests.sinks.test_routing import queued, receiver
 
+from etcdscope.agent.sinks.compression import compress
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.queue_file import FORMAT, QueueFileError
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.apprise import AppriseOptions
+from etcdscope.agent.sinks.receivers.google_chat import GoogleChatOptions
+from etcdscope.agent.sinks.receivers.ntfy import NtfyOptions
+from etcdscope.agent.sinks.receivers.remote_write import RemoteWriteOptions
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.public.reshaping import moment
-from etcdscope.sinks.compression import compress
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.queue_file import FORMAT, QueueFileError
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.apprise import AppriseOptions
-from etcdscope.sinks.receivers.google_chat import GoogleChatOptions
-from etcdscope.sinks.receivers.ntfy import NtfyOptions
-from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
-from etcdscope.sinks.receivers.slack import SlackOptions
-from etcdscope.sinks.tracking import ClusterLabels
 
 pytestmark = pytest.mark.filterwarnings(AIOSMTPD_WARNING, "ignore:'imghdr' is deprecated")
 
 
 @pytest.fixture(autouse=True)
 def _without_writer(monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 0)
+    monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", 0)
 
 
 class OldQueue:

@@ -6,11 +6,11 @@ import pytest
 from tests.sinks.fakes import FakeClock, receiving
 from tests.sinks.test_paging import emptied
 
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.queue_file import QueueFile
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
-from etcdscope.sinks.receivers.webhook import WebhookOptions
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.queue_file import QueueFile
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.remote_write import RemoteWriteOptions
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions
 
 OPTIONS = {
     "webhook": lambda url: WebhookOptions(webhook=(url,)),

@@ -9,7 +9,7 @@ from tests.backup.test_rotation import ENCRYPTED, Site
 from tests.releases.record_backups import BACKUPS, KEYS
 
 from etcdscope.cli import main
-from etcdscope.etcd.snapshot_marks import Mark, mark_of
+from etcdscope.clients.etcd.snapshot_marks import Mark, mark_of
 
 OPEN = [
     "0.2.0/plain",

@@ -6,15 +6,15 @@ import aiohttp
 import pytest
 from tests.releases.test_stored_data import sql
 
-from etcdscope.diagnose.step import State
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.stored_clusters import stored_clusters
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.disruption import ServiceRecord
-from etcdscope.store.archive import Archive
-from etcdscope.store.history import History
-from etcdscope.store.stored_clusters import stored_clusters
-from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.history import incidents_of, read_history
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.tools.report.availability import ServiceState
+from etcdscope.tools.report.history import incidents_of, read_history
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 
 async def availability(archive):

@@ -13,28 +13,28 @@ import pytest
 from tests.inputs.packings import PACKINGS
 from tests.releases.specimens import specimens
 
-from etcdscope.app.replaying import replay
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
+from etcdscope.agent.monitoring.fleet import ClusterWatcher, SharedParts
+from etcdscope.agent.sinks.queue_file import QueueFile
+from etcdscope.agent.store import database
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.facts import made, plain
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.keyspace_counts import nearest
+from etcdscope.agent.store.persisted import PersistedStates
+from etcdscope.agent.store.recording import open_recording
+from etcdscope.agent.store.schema import FORMAT
+from etcdscope.agent.store.stored_types import STORED_TYPES
+from etcdscope.agent.views.charts import CHARTS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.monitoring.fleet import ClusterWatcher, SharedParts
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.queue_file import QueueFile
-from etcdscope.store import database
-from etcdscope.store.archive import Archive
-from etcdscope.store.facts import made, plain
-from etcdscope.store.history import History
-from etcdscope.store.keyspace_counts import nearest
-from etcdscope.store.persisted import PersistedStates
-from etcdscope.store.recording import open_recording
-from etcdscope.store.schema import FORMAT
-from etcdscope.store.stored_types import STORED_TYPES
-from etcdscope.surfaces.view.charts import CHARTS
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.tools.replay.recorded import replay
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 # Earlier releases stored these, but no detector or view uses them.
 RETIRED_FIELDS = {

@@ -4,13 +4,13 @@ from typing import get_args, get_type_hints
 
 from msgspec import Struct
 
-from etcdscope.masking.rules import FIELD_RULES, KEY_RULES, VALUE_RULES
+from etcdscope.agent.store.stored_types import STORED_TYPES
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import TABLE, Kind
-from etcdscope.store.stored_types import STORED_TYPES
+from etcdscope.tools.replay.masking.rules import FIELD_RULES, KEY_RULES, VALUE_RULES
 
-ADVICE = "add a rule to src/etcdscope/masking/rules.py"
+ADVICE = "add a rule to src/etcdscope/tools/replay/masking/rules.py"
 # These are stored outside of readings, or the rule of a field covers them whole.
 NEVER_MASKED_BY_FIELD = {
     *("Alternative", "BlindSpot", "EtcdLocation", "Event", "Finding", "MemberState", "NextTest"),
@@ -57,4 +57,4 @@ def test_the_masker_knows_each_field_of_an_evaluation():
         "now readings scope criteria",
         "source endpoint at took member observations failure detail",
         "signal value key",
-    ], "pass the new field on in src/etcdscope/masking/masker.py"
+    ], "pass the new field on in src/etcdscope/tools/replay/masking/masker.py"

@@ -24,7 +24,7 @@ def asked_for():
     """Yield each file with a program and the version that it names."""
     for name, version in re.findall(r"([\w-]+)@([\d.]+)", (ROOT / "Makefile").read_text()):
         yield "Makefile", name, version
-    for folder in ("tests", "bench", "lab/src", "tools"):
+    for folder in ("tests", "bench", "lab/src", "scripts"):
         for path in (ROOT / folder).rglob("*.py"):
             text = path.read_text()
             yield from ((path.name, *found) for found in FOUND.findall(text))

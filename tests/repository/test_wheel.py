@@ -11,23 +11,23 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from etcdscope.reference.tables import TABLES, built_table, files
-from etcdscope.surfaces.web import assets
+from etcdscope.core.reference.tables import TABLES, built_table, files
+from etcdscope.ui.web import assets
 
 pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "etcdscope"
-PAGE = "etcdscope/surfaces/web/page/"
+PAGE = "etcdscope/ui/web/page/"
 TEXTS = [file for table in TABLES for file in files(table)]
 EXPECTED_FILES = (
     r"etcdscope/(\w+/)*(?!test_|conftest)\w+\.py",
     r"etcdscope/(__init__\.pyi|py\.typed)",
     r"etcdscope/cli/completions\.json\.zst",
-    r"etcdscope/etcd/proto/descriptors\.binpb",
-    r"etcdscope/(reference|surfaces/grafana)/\w+\.json",
-    r"etcdscope/surfaces/web/benchmarks\.md",
-    r"etcdscope/surfaces/(\w+/)?\w+\.css",
+    r"etcdscope/clients/etcd/proto/descriptors\.binpb",
+    r"etcdscope/(core/reference|tools/dashboard)/\w+\.json",
+    r"etcdscope/ui/web/benchmarks\.md",
+    r"etcdscope/output/document/\w+\.css",
     PAGE + r"vendor/vendored\.toml",
     PAGE + r"(\w+/)?[\w-]+\.(js|css|html|svg|licence\.txt)",
     r"etcdscope-[^/]+\.dist-info/(METADATA|RECORD|WHEEL|entry_points\.txt|licenses/LICENSE)",
@@ -61,18 +61,18 @@ def test_wheel_has_the_package_its_page_and_the_figures(wheel: zipfile.ZipFile) 
     assert modules <= files
     assert files.isdisjoint(f"etcdscope/{f.relative_to(PACKAGE)}" for f in TEXTS)
     assert page == {
-        str(file.relative_to(PACKAGE / "surfaces/web/page"))
-        for file in (PACKAGE / "surfaces/web/page").rglob("*")
+        str(file.relative_to(PACKAGE / "ui/web/page"))
+        for file in (PACKAGE / "ui/web/page").rglob("*")
         if file.is_file()
     }
-    assert wheel.read("etcdscope/surfaces/web/benchmarks.md") == (
+    assert wheel.read("etcdscope/ui/web/benchmarks.md") == (
         (ROOT / "docs" / "benchmarks.md").read_bytes()
     )
 
 
 @pytest.mark.parametrize("table", TABLES)
 def test_wheel_has_the_texts_as_json(wheel: zipfile.ZipFile, table: str) -> None:
-    assert wheel.read(f"etcdscope/reference/{table}.json") == built_table(table)
+    assert wheel.read(f"etcdscope/core/reference/{table}.json") == built_table(table)
 
 
 def test_wheel_has_no_stray_files(wheel: zipfile.ZipFile) -> None:
@@ -85,9 +85,9 @@ def test_wheel_has_no_stray_files(wheel: zipfile.ZipFile) -> None:
         "tests/conftest.py",
         "etcdscope/api.py.orig",
         "etcdscope/__pycache__/api.cpython-311.pyc",
-        "etcdscope/store/history.db",
-        "etcdscope/store/test_history.py",
-        "etcdscope/reference/flags.toml",
+        "etcdscope/agent/store/history.db",
+        "etcdscope/agent/store/test_history.py",
+        "etcdscope/core/reference/flags.toml",
         f"{PAGE}node_modules/preact/index.js",
         f"{PAGE}api.d.ts",
     ],

@@ -8,14 +8,14 @@ from tests.deadline import HANG_S
 from tests.live.watched import agent_for
 from tests.runbooks.terminal import Terminal
 
-from etcdscope.app.settings import Settings
-from etcdscope.diagnose.cluster_state import cluster_state
-from etcdscope.etcd.settings import Access, Security
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access, Security
+from etcdscope.core.diagnose.cluster_state import cluster_state
+from etcdscope.core.runbooks.render import render
+from etcdscope.core.runbooks.restore import plan_restore
+from etcdscope.core.runbooks.snapshot import plan_snapshot
 from etcdscope.model.plan import Disarm, Plan
 from etcdscope.model.records import replace
-from etcdscope.runbooks.render import render
-from etcdscope.runbooks.restore import plan_restore
-from etcdscope.runbooks.snapshot import plan_snapshot
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 

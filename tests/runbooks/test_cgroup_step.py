@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
 
 
 @pytest.mark.system

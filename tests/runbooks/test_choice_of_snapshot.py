@@ -4,13 +4,13 @@ import re
 
 import pytest
 
-from etcdscope.detect.families.database.identity import data_dir_empty
+from etcdscope.core.detect.families.database.identity import data_dir_empty
+from etcdscope.core.reference import places
+from etcdscope.core.reference.tables import TABLES, table
+from etcdscope.core.runbooks.incidents import cause_runbook
+from etcdscope.core.runbooks.restore import has_own_backups
 from etcdscope.model.finding import CLUSTER
 from etcdscope.model.plan import ClusterState
-from etcdscope.reference import places
-from etcdscope.reference.tables import TABLES, table
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.runbooks.restore import has_own_backups
 
 NEWEST = re.compile(
     r"(?<!-)\b(?:restore|put)\b[^.$\"]{0,60}\b(?:newest|latest|last) (?:one|backup|snapshot)"

@@ -5,16 +5,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from etcdscope.app.access import EtcdRoute
-from etcdscope.app.connection import connection_of, credentials_of
-from etcdscope.app.settings import Settings
-from etcdscope.detect.families.database.backups import backup_stale
-from etcdscope.etcd.settings import Access, Security, access_from
-from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.agent.sources.kubernetes.discovery import DiscoveredEtcd
+from etcdscope.agent.wiring.access import EtcdRoute
+from etcdscope.agent.wiring.connection import connection_of, credentials_of
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access, Security, access_from
+from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.core.detect.families.database.backups import backup_stale
+from etcdscope.core.runbooks.connection import UsedConnection
+from etcdscope.core.runbooks.incidents import fit_to
 from etcdscope.model.timeseries.window import Window
-from etcdscope.runbooks.connection import UsedConnection
-from etcdscope.runbooks.incidents import fit_to
-from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
 
 FIX = "etcdscope fix --endpoints https://a:2379,https://b:2379"
 UNDELETE = "etcdscope undelete --prefix /registry/ --kubernetes --endpoints https://a:2379"

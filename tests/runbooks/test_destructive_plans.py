@@ -8,12 +8,12 @@ import pytest
 from tests.deadline import HANG_S
 from tests.runbooks.simulation import cluster_of, member
 
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.catalog import plan_of
+from etcdscope.core.runbooks.render import render
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.plan import ClusterState, HostEffect, MemberFacts, member_of
 from etcdscope.model.remedy import Procedure
-from etcdscope.reference import places
-from etcdscope.runbooks.catalog import plan_of
-from etcdscope.runbooks.render import render
 from etcdscope_lab.programs import find
 
 PLATFORMS = ("", *places())

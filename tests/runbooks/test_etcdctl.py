@@ -12,17 +12,17 @@ import pytest
 from tests.deadline import HANG_S
 from tests.runbooks.simulation import cluster_of, member
 
-from etcdscope.app.connection import credentials_of
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.agent.wiring.connection import credentials_of
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.connection import ClientIdentity, UsedConnection
+from etcdscope.core.runbooks.etcdctl import self_contained
+from etcdscope.core.runbooks.incidents import cause_runbook
+from etcdscope.core.runbooks.render import render
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import Compact, Defragment, Disarm, Manual, MemberFacts, MoveLeader, Plan
 from etcdscope.model.records import replace
-from etcdscope.reference import places
-from etcdscope.runbooks.connection import ClientIdentity, UsedConnection
-from etcdscope.runbooks.etcdctl import self_contained
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.runbooks.render import render
 from etcdscope.runtime.threads import in_thread
 from etcdscope_lab.access import security_of
 from etcdscope_lab.cluster import Lab, LabSpec

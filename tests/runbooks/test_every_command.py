@@ -10,25 +10,25 @@ from tests.diagnose.upgrade.facts import READY, running, started, stored
 from tests.paste.advice import PLACES, commands
 from tests.runbooks.simulation import cluster_of, member
 
-from etcdscope.app.access import EtcdRoute
-from etcdscope.app.connection import connection_of
-from etcdscope.app.settings import Settings
-from etcdscope.app.upgrading import with_deployment
-from etcdscope.audit.rules import RULES
-from etcdscope.cli.commands import app, extend
+from etcdscope.agent.sources.kubernetes.discovery import DiscoveredEtcd
+from etcdscope.agent.wiring.access import EtcdRoute
+from etcdscope.agent.wiring.connection import connection_of
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.cli.command_tree import app, extend
 from etcdscope.cli.configuration.settings import settings_of
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
-from etcdscope.etcd.settings import Access, Security
-from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.clients.etcd.settings import Access, Security
+from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import look_alike_pairs
+from etcdscope.core.runbooks.incidents import cause_runbook
+from etcdscope.core.runbooks.timeouts import with_timeouts
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
-from etcdscope.reference import look_alike_pairs
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.runbooks.timeouts import with_timeouts
-from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.audit.rules import RULES
+from etcdscope.tools.explain.answers import answer_text
+from etcdscope.tools.upgrade.checks.judge import evaluate_upgrade
+from etcdscope.tools.upgrade.command import with_deployment
 
 ENDPOINTS = "https://10.0.0.1:12379"
 SECURITY = Security(Path("/ca"), Path("/crt"), Path("/key"), user="admin", password="secret")

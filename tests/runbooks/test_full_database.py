@@ -8,15 +8,15 @@ import pytest
 from tests.runbooks.terminal import Terminal
 from tests.runbooks.test_saved_first import unsaved
 
-from etcdscope.model.commands.changes import ChangeRow, ChangeSummary, ChangeTotal
+from etcdscope.core.runbooks import full_database
+from etcdscope.core.runbooks.full_database import _deletion
+from etcdscope.core.runbooks.live_data import from_sample, has_been_cleaned_up
+from etcdscope.model.changes.summary import ChangeRow, ChangeSummary, ChangeTotal
 from etcdscope.model.incident import Step
 from etcdscope.model.persisted import QuotaFiller
 from etcdscope.model.remedy import Procedure, offer_fix
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import KeyDeletion
-from etcdscope.runbooks import full_database
-from etcdscope.runbooks.full_database import _deletion
-from etcdscope.runbooks.live_data import from_sample, has_been_cleaned_up
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 from etcdscope_lab.writes import fill

@@ -5,13 +5,13 @@ import re
 import pytest
 from tests.runbooks.simulation import Simulation, cluster_of, member
 
-from etcdscope.detect.families.kubernetes.kubelets import node_not_ready
-from etcdscope.detect.families.kubernetes.placement import node_without_member
+from etcdscope.core.detect.families.kubernetes.kubelets import node_not_ready
+from etcdscope.core.detect.families.kubernetes.placement import node_without_member
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.catalog import plan_of
+from etcdscope.core.runbooks.incidents import cause_runbook
+from etcdscope.core.runbooks.render import render
 from etcdscope.model.remedy import Procedure
-from etcdscope.reference import places
-from etcdscope.runbooks.catalog import plan_of
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.runbooks.render import render
 
 LOST = member(3, up=False)
 ONE_LOST = cluster_of(member(1), member(2), LOST)

@@ -11,17 +11,17 @@ from itertools import permutations, product
 import pytest
 from tests.runbooks.simulation import QUOTA, Simulation, cluster_of, member
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.catalog import planned
+from etcdscope.core.runbooks.incidents import cause_runbook, planned_steps
+from etcdscope.core.runbooks.ordering import moves_leadership
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import Defragment, Disarm, HostEffect, HowMissing, Manual
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import HostWork, Remedy
 from etcdscope.model.runbook import outline
-from etcdscope.reference import places
-from etcdscope.runbooks.catalog import planned
-from etcdscope.runbooks.incidents import cause_runbook, planned_steps
-from etcdscope.runbooks.ordering import moves_leadership
 
 CAUSES = {detector.id: detector for detector in DETECTORS}
 

@@ -4,15 +4,15 @@ import pytest
 from tests.runbooks.simulation import cluster_of, member
 from tests.sinks.fakes import incident
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.runbooks.incidents import cause_runbook
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Remedy
 from etcdscope.model.runbook import outline
 from etcdscope.model.text.formatting import numbered_steps
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.surfaces.lines import fold
-from etcdscope.surfaces.text import explanation
+from etcdscope.output.terminal.lines import fold
+from etcdscope.output.terminal.text import explanation
 
 RUNBOOKS = {cause.id: cause.runbook for cause in DETECTORS}
 ONE_DOWN = cluster_of(member(1, up=False), member(2), member(3), leader_id="a2")

@@ -6,12 +6,12 @@ import pytest
 from tests.paste.advice import PLACES, commands
 from tests.runbooks.simulation import cluster_of, member
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.connection import UsedConnection
+from etcdscope.core.runbooks.incidents import cause_runbook
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.plan import HowMissing
-from etcdscope.reference import places
-from etcdscope.runbooks.connection import UsedConnection
-from etcdscope.runbooks.incidents import cause_runbook
 
 RUNBOOKS = {detector.id: detector.runbook for detector in DETECTORS}
 STOPPED = {"up": False, "absence": HowMissing.STOPPED}

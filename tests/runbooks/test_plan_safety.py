@@ -7,11 +7,11 @@ from random import Random
 import pytest
 from tests.runbooks.simulation import Simulation, cluster_of, generated_cluster, member
 
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.catalog import plan_of
 from etcdscope.model.plan import Disarm, HostEffect, Manual
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure
-from etcdscope.reference import places
-from etcdscope.runbooks.catalog import plan_of
 
 CLUSTERS = 200  # for each platform
 PLATFORMS = ("", *places())

@@ -5,15 +5,15 @@ import re
 import pytest
 from tests.detect.windows import Signals, window
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.facts.place import detect_platform
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.facts.place import detect_platform
+from etcdscope.core.reference import places
+from etcdscope.core.runbooks.incidents import cause_runbook
 from etcdscope.model.knowledge.place import KUBEADM, platform_from_node
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import PLACE
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
 from etcdscope.model.values.kubernetes import ETCD, Node, Nodes, StaticPod
-from etcdscope.reference import places
-from etcdscope.runbooks.incidents import cause_runbook
 
 MANAGED_BY_OTHERS = [name for name in places() if name not in ("systemd", "external")]
 RUNBOOKS = {known.id: known.runbook for known in DETECTORS}

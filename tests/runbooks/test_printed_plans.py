@@ -5,17 +5,17 @@ import re
 import pytest
 from tests.runbooks.simulation import cluster_of, member
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import places, steps
+from etcdscope.core.runbooks.advice import CLUSTER_OF_ONE, advise
+from etcdscope.core.runbooks.incidents import cause_runbook
+from etcdscope.core.runbooks.render import render
+from etcdscope.core.runbooks.restore import plan_restore
+from etcdscope.core.runbooks.space import plan_reclaim
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.records import replace
-from etcdscope.reference import places, steps
-from etcdscope.runbooks.advice import CLUSTER_OF_ONE, advise
-from etcdscope.runbooks.incidents import cause_runbook
-from etcdscope.runbooks.render import render
-from etcdscope.runbooks.restore import plan_restore
-from etcdscope.runbooks.space import plan_reclaim
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 RUNBOOKS = {known.id: known.runbook for known in DETECTORS}
 THREE = (member(1), member(2), member(3))

@@ -10,16 +10,16 @@ import pytest
 from tests.paste.advice import PLACES
 from tests.runbooks.simulation import cluster_of, member
 
-from etcdscope import reference
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core import reference
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.runbooks.advice import CLUSTER_OF_ONE, UNKNOWN_CLUSTER, advise
+from etcdscope.core.runbooks.incidents import cause_runbook
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.remedy import Remedy
-from etcdscope.paste.diagnosis import _runbook
-from etcdscope.paste.matching.variants import apply_variant
-from etcdscope.runbooks.advice import CLUSTER_OF_ONE, UNKNOWN_CLUSTER, advise
-from etcdscope.runbooks.incidents import cause_runbook
+from etcdscope.tools.explain.paste.diagnosis import _runbook
+from etcdscope.tools.explain.paste.matching.variants import apply_variant
 
 ERASING_COMMAND = re.compile(
     r"etcdctl (?:[^;|&]* )?(?:del (?!etcdscope-test)|rm |compact |member remove )"

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import etcdscope
-from etcdscope.reference.tables import parsed
+from etcdscope.core.reference.tables import parsed
 
 SOURCE = Path(etcdscope.__file__).parent
 REMEDY = re.compile(
@@ -43,7 +43,7 @@ def commands_in_python(source):
 def test_no_entry_writes_the_command_of_a_remedy():
     found = {
         name
-        for file in (SOURCE / "reference").rglob("*.toml")
+        for file in (SOURCE / "core/reference").rglob("*.toml")
         for name, entry in parsed(file).items()
         if any(map(REMEDY.search, commands_in_toml(entry)))
     }

@@ -9,12 +9,12 @@ from tests.e2e.commands import run
 from tests.runbooks.terminal import Terminal
 from tests.runbooks.test_as_printed import agent, runbook_of, state_of
 
+from etcdscope.core.runbooks.advice import advise
+from etcdscope.core.runbooks.render import render
+from etcdscope.core.runbooks.snapshot import plan_snapshot
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.records import replace
-from etcdscope.runbooks.advice import advise
-from etcdscope.runbooks.render import render
-from etcdscope.runbooks.snapshot import plan_snapshot
 from etcdscope_lab.certificates import Authority
 from etcdscope_lab.cluster import Lab, LabSpec
 

@@ -3,10 +3,10 @@
 import pytest
 from tests.runbooks.simulation import cluster_of, member
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.runbooks.incidents import cause_runbook
 from etcdscope.model.plan import HowMissing
 from etcdscope.model.runbook import outline
-from etcdscope.runbooks.incidents import cause_runbook
 
 RUNBOOKS = {detector.id: detector.runbook for detector in DETECTORS}
 DOWN = {"up": False, "absence": HowMissing.STOPPED}

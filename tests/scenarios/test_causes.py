@@ -6,7 +6,7 @@ from collections import Counter
 from tests.scenarios.story import pinned
 from tests.simulation.scenario import SCENARIOS, read
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
 
 EFFECTS = re.compile(r"\(explains ([^)]+)\)$")
 # The simulated cluster gives these no signature yet; each has its table test. It may only shrink.

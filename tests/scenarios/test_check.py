@@ -13,14 +13,14 @@ from tests.scenarios.story import SLACK_SECONDS, pinned
 from tests.simulation.checking import check_at
 from tests.simulation.scenario import SCENARIOS, Scenario, named, parse, read
 
-from etcdscope.app.initial_state import initial_state
-from etcdscope.app.short_check import KUBERNETES_NEED_SECONDS, NEED_SECONDS
-from etcdscope.cli.monitor.checking import print_verdict
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.inquiry import LOOK_SECONDS
-from etcdscope.diagnose.tracks import NO_DETECTOR
+from etcdscope.agent.wiring.initial_state import initial_state
+from etcdscope.cli.commands.checking import print_verdict
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.inquiry import LOOK_SECONDS
+from etcdscope.core.diagnose.tracks import NO_DETECTOR
 from etcdscope.model.incident import Level, warnings_and_critical
 from etcdscope.model.records import replace
+from etcdscope.tools.check.short_check import KUBERNETES_NEED_SECONDS, NEED_SECONDS
 
 # A check has not seen how these began, and may name the state that they leave.
 LEFT_BEHIND = {
@@ -274,8 +274,8 @@ def test_a_check_waits_for_any_undecided_detector_until_the_deadline(
 ):
     slow = replace(NO_DETECTOR, undecided=lambda inquiry: iter([inquiry.after(undecided_for)]))
     with_it = partial(initial_state, detectors=(*DETECTORS, slow))
-    monkeypatch.setattr("etcdscope.app.watching.initial_state", with_it)
-    monkeypatch.setattr("etcdscope.app.checking.DEADLINE", 9.0)
+    monkeypatch.setattr("etcdscope.agent.wiring.watching.initial_state", with_it)
+    monkeypatch.setattr("etcdscope.tools.check.command.DEADLINE", 9.0)
 
     assert check_at(cluster_with(), 5.0).seconds == pytest.approx(seconds, abs=0.3)
 

@@ -7,8 +7,8 @@ from tests.simulation.run import events_of
 from tests.simulation.scenario import parse
 from tests.virtual_time import T0
 
-from etcdscope.detect.detector import detector
-from etcdscope.diagnose.step import State, step
+from etcdscope.core.detect.detector import detector
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import EventKind
 from etcdscope.model.timeseries.window import Window

@@ -7,10 +7,10 @@ from tests.simulation.scenario import named, parse
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
-from etcdscope.app.initial_state import initial_state
+from etcdscope.agent.monitoring.scraped import ScrapedJudge
+from etcdscope.agent.sources.prometheus.history import Span
+from etcdscope.agent.wiring.initial_state import initial_state
 from etcdscope.model.incident import EventKind, Level
-from etcdscope.monitoring.scraped import ScrapedJudge
-from etcdscope.sources.prometheus.history import Span
 
 pytestmark = pytest.mark.replay
 

@@ -7,7 +7,7 @@ from tests.virtual_time import T0
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
-from etcdscope.surfaces.replay.report import ClusterReport
+from etcdscope.tools.replay.report import ClusterReport
 
 pytestmark = pytest.mark.replay
 

@@ -1,8 +1,8 @@
 """Evaluates readings at the depths that the scheduler chooses, without an event loop."""
 
-from etcdscope.scheduling.profile import SINGLE
-from etcdscope.scheduling.scheduled_step import scheduled_step
-from etcdscope.scheduling.state import ClusterSchedule
+from etcdscope.core.scheduling.profile import SINGLE
+from etcdscope.core.scheduling.scheduled_step import scheduled_step
+from etcdscope.core.scheduling.state import ClusterSchedule
 
 
 def stepped(state, evaluations, profile=SINGLE):

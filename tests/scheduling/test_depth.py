@@ -9,11 +9,14 @@ from tests.scheduling.stepping import stepped
 from tests.simulation.scenario import ScenarioEvent
 from tests.virtual_time import T0
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import Detector, detector
-from etcdscope.diagnose.step import (
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.detect.detector import Detector, detector
+from etcdscope.core.diagnose.step import (
     State,
 )
+from etcdscope.core.scheduling.activity import TRIGGER_LIFETIME_SECONDS
+from etcdscope.core.scheduling.profile import CHECK, SINGLE
+from etcdscope.core.scheduling.readings import state_changed
 from etcdscope.model.evaluation import Depth
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import EventKind
@@ -28,9 +31,6 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.scheduling.activity import TRIGGER_LIFETIME_SECONDS
-from etcdscope.scheduling.profile import CHECK, SINGLE
-from etcdscope.scheduling.readings import state_changed
 
 
 def counted(

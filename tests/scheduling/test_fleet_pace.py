@@ -10,12 +10,12 @@ from tests.simulation.client import SimHeartbeat
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
+from etcdscope.agent.monitoring import engine
+from etcdscope.agent.monitoring.own_lag import EVIDENCE_OF_FAULTS, with_ranges
+from etcdscope.agent.monitoring.turns import TurnQueue
 from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring import engine
-from etcdscope.monitoring.own_lag import EVIDENCE_OF_FAULTS, with_ranges
-from etcdscope.scheduling.turns import TurnQueue
 
 pytestmark = pytest.mark.replay
 

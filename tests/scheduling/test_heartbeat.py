@@ -110,7 +110,7 @@ def test_a_fault_is_named_a_quarter_of_a_second_later_on_average(fault, cause):
         runs = {at: run(f"{at}s {fault}", "40s end", until=named) for at in MOMENTS}
         return sum(named(one.events)[0].at - T0 - at for at, one in runs.items()) / len(runs)
 
-    with patch("etcdscope.app.watching.HeartbeatSource", lambda _: None):
+    with patch("etcdscope.agent.wiring.watching.HeartbeatSource", lambda _: None):
         with_polls = mean_delay()
 
     assert mean_delay() <= with_polls + (HEARTBEAT_SECONDS - RAFT_POLL_SECONDS) / 2 + 0.02

@@ -10,10 +10,10 @@ from tests.scheduling.test_rationed_cluster import pages
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import ScenarioEvent, parse
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling import activity
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, STEADY_SCRAPE_SECONDS, SourceName
-from etcdscope.scheduling import activity
 
 pytestmark = pytest.mark.replay
 

@@ -5,8 +5,8 @@ from contextlib import ExitStack, contextmanager
 
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.scheduling.process_budget import SLOT_SECONDS, ProcessBudget
-from etcdscope.scheduling.urgency import Demand, Urgency
+from etcdscope.agent.monitoring.process_budget import SLOT_SECONDS, ProcessBudget
+from etcdscope.core.scheduling.urgency import Demand, Urgency
 
 
 @contextmanager

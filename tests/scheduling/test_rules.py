@@ -5,20 +5,20 @@ from hypothesis import given
 from hypothesis import strategies as st
 from scripts.scheduling_page import INTERVALS, PACKAGE, PAGE, package_docstring, page
 
-from etcdscope.diagnose.step import State
+from etcdscope.agent.sources.kubernetes.apiserver import ApiserverSource
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling.activity import Activity
+from etcdscope.core.scheduling.depth import Arrival, depth_of
+from etcdscope.core.scheduling.evaluations import Waiting, next_evaluation
+from etcdscope.core.scheduling.overload import Overload
+from etcdscope.core.scheduling.polls import FULL_RULES, SPARING_RULES, LastPoll, next_poll
+from etcdscope.core.scheduling.profile import CHECK, FLEET, SINGLE
+from etcdscope.core.scheduling.state import ClusterPace, ClusterSchedule, MemberEvent, MemberPace
+from etcdscope.core.scheduling.urgency import Demand, demand_of
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_HEALTH
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.scheduling.activity import Activity
-from etcdscope.scheduling.depth import Arrival, depth_of
-from etcdscope.scheduling.evaluations import Waiting, next_evaluation
-from etcdscope.scheduling.overload import Overload
-from etcdscope.scheduling.polls import FULL_RULES, SPARING_RULES, LastPoll, next_poll
-from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE
-from etcdscope.scheduling.state import ClusterPace, ClusterSchedule, MemberEvent, MemberPace
-from etcdscope.scheduling.urgency import Demand, demand_of
-from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 
 # A cluster of a fleet. Whatever happens to m1 begins at second 101.
 ROUTINE = ClusterSchedule(FLEET)

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.scheduling.turns import MAX_PAUSE_SECONDS, TURN_SECONDS, Turn, TurnQueue
-from etcdscope.scheduling.urgency import Urgency
+from etcdscope.agent.monitoring.turns import MAX_PAUSE_SECONDS, TURN_SECONDS, Turn, TurnQueue
+from etcdscope.core.scheduling.urgency import Urgency
 
 
 def run(story):

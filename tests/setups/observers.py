@@ -11,9 +11,9 @@ import aiohttp
 from tests.deadline import HANG_S
 from tests.recordings import PROGRAM, recorded
 
-from etcdscope.app.replaying import Replayer
-from etcdscope.detect.facts.place import detect_platform
-from etcdscope.store.recording import open_recording
+from etcdscope.agent.store.recording import open_recording
+from etcdscope.core.detect.facts.place import detect_platform
+from etcdscope.tools.replay.recorded import Replayer
 from etcdscope_lab.children import end, leash
 
 POLL_S = 0.25

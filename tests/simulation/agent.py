@@ -15,19 +15,19 @@ from tests.simulation.wiring import connected_to
 from tests.simulation.world import LOOPBACK_URL, World
 from tests.virtual_time import T0
 
+from etcdscope.agent.monitoring.engine import Engine
+from etcdscope.agent.monitoring.process_budget import ProcessBudget
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.notification import Notification
+from etcdscope.agent.store.stored_clusters import UNKNOWN
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.agent.wiring.watching import open_engine
 from etcdscope.app.live import watch
-from etcdscope.app.settings import Settings
-from etcdscope.app.watching import open_engine
-from etcdscope.diagnose.step import State
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling.urgency import Demand
 from etcdscope.model.episode import NO_WAITS
 from etcdscope.model.incident import Event, Verdict
-from etcdscope.monitoring.engine import Engine
-from etcdscope.scheduling.process_budget import ProcessBudget
-from etcdscope.scheduling.urgency import Demand
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.notification import Notification
-from etcdscope.store.stored_clusters import UNKNOWN
 
 # The name of the simulated cluster in a fleet.
 NAME = "simulated"

@@ -10,6 +10,10 @@ from tests.simulation.kubernetes_responses import KubernetesResponses
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
+from etcdscope.agent.sources.backups import BackupsSource
+from etcdscope.agent.sources.kubernetes.apiserver import ApiserverSource
+from etcdscope.agent.sources.kubernetes.client_certificate import ClientCertificateSource
+from etcdscope.agent.sources.kubernetes.source import KubernetesSource
 from etcdscope.model.protocols import Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
@@ -18,10 +22,6 @@ from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.deletion import DELETIONS_ENDPOINT
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
-from etcdscope.sources.backups import BackupsSource
-from etcdscope.sources.kubernetes.apiserver import ApiserverSource
-from etcdscope.sources.kubernetes.client_certificate import ClientCertificateSource
-from etcdscope.sources.kubernetes.source import KubernetesSource
 
 # The default of kube-apiserver's --etcd-healthcheck-timeout.
 ETCD_CHECK_SECONDS = 2.0

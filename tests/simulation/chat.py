@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Sequence
 
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.notification import Message, Notification, Summary
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.notification import Message, Notification, Summary
 
 
 class Chat:

@@ -10,10 +10,10 @@ from tests.simulation.wiring import connected_to
 from tests.simulation.world import LOOPBACK_URL, World
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.app.checking import Checked, check
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.records import replace
+from etcdscope.tools.check.command import Checked, check
 
 
 def check_at(

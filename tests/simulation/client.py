@@ -7,16 +7,16 @@ from tests.simulation.cluster import SimMember
 from tests.simulation.rights import denial
 from tests.simulation.world import World
 
-from etcdscope.etcd.answers import version_of
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.failures import error_from_status, etcd_error
-from etcdscope.etcd.heartbeat import _REQUESTS, HeartbeatCall, OnReply
-from etcdscope.etcd.liveness import Disconnect
-from etcdscope.etcd.proto import Message, method
+from etcdscope.clients.etcd.answers import version_of
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.clients import POLL_DEADLINE_SECONDS
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.failures import error_from_status, etcd_error
+from etcdscope.clients.etcd.heartbeat import _REQUESTS, HeartbeatCall, OnReply
+from etcdscope.clients.etcd.liveness import Disconnect
+from etcdscope.clients.etcd.proto import Message, method
+from etcdscope.clients.net.deadline import Deadline
 from etcdscope.model.reading import Failure
-from etcdscope.net.deadline import Deadline
 
 REFUSAL_SECONDS = 0.001
 # The liveness connection's TCP keepalive gives up on a silent host after this time.

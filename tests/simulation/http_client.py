@@ -11,7 +11,7 @@ from tests.simulation.cluster import REQUEST_TIMEOUT_SECONDS, SimMember
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
-from etcdscope.net.http_pool import HttpAnswer
+from etcdscope.clients.net.http_pool import HttpAnswer
 
 # The source whose failure in a scenario's `blind` also applies to a page.
 _SOURCES = {"/metrics": "metrics", "/version": "probe"}

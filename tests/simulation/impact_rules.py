@@ -12,11 +12,11 @@ from tests.simulation.service import CLIENT_TIMEOUT_SECONDS, ETCD, KUBERNETES
 from tests.simulation.truth import Kind
 from tests.virtual_time import T0
 
+from etcdscope.agent.sinks import wording
 from etcdscope.model.disruption import KUBERNETES_API, Disruption
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.impact import Total, outages, within
 from etcdscope.model.incident import EventKind, Incident
-from etcdscope.sinks import wording
 
 # How exact the times of an outage are if the members are polled directly.
 EXACT_SECONDS, EXACT_SHARE = 3.0, 0.1

@@ -9,9 +9,9 @@ from unittest.mock import patch
 
 from tests.virtual_time import T0, VirtualLoop
 
+from etcdscope.agent.store.worker import Worker
 from etcdscope.runtime.cpu_time import CpuTime
 from etcdscope.runtime.threads import complete
-from etcdscope.store.worker import Worker
 
 
 class InlineWorker(Worker):
@@ -38,12 +38,12 @@ def virtual_machine(loop: VirtualLoop) -> Iterator[None]:
             monotonic=loop.time, time=lambda: T0 + loop.time() + loop.clock_ahead
         ),
         "etcdscope.runtime.clock.cpu_time": lambda: CpuTime(0.0, loop.waited_for_cpu),
-        "etcdscope.sources.poll.perf_counter": loop.time,
-        "etcdscope.sources.probe.perf_counter": loop.time,
-        "etcdscope.sinks.queue.in_thread": in_thread,
-        "etcdscope.store.archive.Worker": InlineWorker,
-        "etcdscope.store.history.Worker": InlineWorker,
-        "etcdscope.store.worker.Worker": InlineWorker,
+        "etcdscope.agent.sources.poll.perf_counter": loop.time,
+        "etcdscope.agent.sources.probe.perf_counter": loop.time,
+        "etcdscope.agent.sinks.queue.in_thread": in_thread,
+        "etcdscope.agent.store.archive.Worker": InlineWorker,
+        "etcdscope.agent.store.history.Worker": InlineWorker,
+        "etcdscope.agent.store.worker.Worker": InlineWorker,
     }
     with ExitStack() as stack:
         for name, replacement in replacements.items():

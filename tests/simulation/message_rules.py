@@ -12,8 +12,8 @@ from tests.simulation.run import Run
 from tests.simulation.service import KUBERNETES
 from tests.simulation.truth import Fault, Kind
 
+from etcdscope.agent.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.model.incident import EventKind, Incident
-from etcdscope.sinks.chat_text import fitting_lines, heading_of
 
 # The documented waits. The detectors of the last two have already waited for a minute.
 WARNING_WAIT_SECONDS = 60.0

@@ -8,9 +8,9 @@ from math import inf
 
 from tests.simulation.truth import OF_NODES, Fault, Kind, Truth
 
+from etcdscope.agent.sinks.notification import Notification
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import EventKind, Incident
-from etcdscope.sinks.notification import Notification
 
 # The documented times for which planned work does not page.
 SHUTDOWN_GRACE_SECONDS, START_GRACE_SECONDS = 300.0, 60.0

@@ -30,9 +30,9 @@ from tests.simulation.world import World
 from tests.sinks.pair.network import OTHER, Network, SimPartner
 from tests.virtual_time import VirtualLoop
 
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import serve
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.settings import Access
 
 THREE = "cluster m1 m2 m3 leader=m1"
 BOTH = ("0s a started", "1s b started")

@@ -17,13 +17,13 @@ from tests.simulation.service import ETCD
 from tests.simulation.truth import OF_NODES, Kind, Truth
 from tests.virtual_time import T0
 
-from etcdscope.diagnose.period.answer import period_answer
-from etcdscope.diagnose.period.facts import Stored
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.views.chart_data import names_of
+from etcdscope.agent.views.period_lines import read_lines
+from etcdscope.core.diagnose.period.answer import period_answer
+from etcdscope.core.diagnose.period.facts import Stored
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.public.period import PeriodAnswer
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.view.chart_data import names_of
-from etcdscope.surfaces.view.period_lines import read_lines
 
 Period = tuple[float, float]
 # What the answer itself says that it may miss, without a Prometheus.

@@ -8,15 +8,15 @@ from tests.simulation import responses
 from tests.simulation.cluster import STEP_SECONDS, SimCluster, SimMember
 from tests.virtual_time import T0
 
+from etcdscope.agent.sources.prometheus import live
+from etcdscope.agent.sources.prometheus.clusters import ScrapedCluster
+from etcdscope.agent.sources.prometheus.history import Span
+from etcdscope.agent.sources.prometheus.roster import SMALL_FLEET_CLUSTERS
+from etcdscope.agent.sources.prometheus.targets import Target
 from etcdscope.model import signal
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.source import SourceName
-from etcdscope.sources.prometheus import live
-from etcdscope.sources.prometheus.clusters import ScrapedCluster
-from etcdscope.sources.prometheus.history import Span
-from etcdscope.sources.prometheus.roster import SMALL_FLEET_CLUSTERS
-from etcdscope.sources.prometheus.targets import Target
 
 SCRAPE_TIMEOUT_SECONDS = 10.0
 

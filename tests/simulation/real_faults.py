@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from etcdscope.agent.store.recording import Recorder, open_recording
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import watch
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.source import SourceName
-from etcdscope.store.recording import Recorder, open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import LoadSpec
 

@@ -3,7 +3,7 @@
 from tests.simulation.run import Run
 from tests.virtual_time import T0
 
-from etcdscope.diagnose.step import outline
+from etcdscope.core.diagnose.step import outline
 from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Event, EventKind
 

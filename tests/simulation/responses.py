@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from tests.simulation.cluster import DEFAULT_QUOTA_BYTES, Counted, SimCluster, SimMember, cores_used
 from tests.virtual_time import T0
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.etcd.answers import ResponseHeader
+from etcdscope.clients.etcd.answers import ResponseHeader
+from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.model import signal
 from etcdscope.model.cluster import Member, Role
 from etcdscope.model.reading import Observation

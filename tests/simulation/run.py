@@ -19,16 +19,16 @@ from tests.simulation.truth import Truth
 from tests.simulation.world import World
 from tests.virtual_time import T0, VirtualLoop
 
-from etcdscope.app.replaying import Replayer, replay
-from etcdscope.diagnose.step import State
+from etcdscope.agent.sinks.notification import Notification
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.recording import open_recording
+from etcdscope.agent.views import time_travel
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.incident import Event
 from etcdscope.model.reading import Reading
-from etcdscope.sinks.notification import Notification
-from etcdscope.store.archive import Archive
-from etcdscope.store.recording import open_recording
-from etcdscope.surfaces.view import time_travel
-from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.tools.replay.recorded import Replayer, replay
+from etcdscope.ui.web.handle import ClusterHandle
 
 MEMORY = Path("/dev/shm")
 # At so many moments, the stored past is compared with what was shown live.

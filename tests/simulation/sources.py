@@ -14,17 +14,17 @@ from tests.simulation.http_client import SimHttpClient
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.monitoring.own_lag import with_ranges
+from etcdscope.agent.sources.host import HostSource
+from etcdscope.agent.sources.pages import fetch_page
+from etcdscope.agent.sources.poll import Poll
+from etcdscope.agent.sources.ports import PROBE_TIMEOUT_SECONDS, PortsSource
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model import signal
 from etcdscope.model.protocols import KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring.own_lag import with_ranges
-from etcdscope.sources.host import HostSource
-from etcdscope.sources.pages import fetch_page
-from etcdscope.sources.poll import Poll
-from etcdscope.sources.ports import PROBE_TIMEOUT_SECONDS, PortsSource
 
 # For so long the agent is held up during each poll of a member that is `polled-late`.
 LATE_POLL_SECONDS = 0.15

@@ -10,9 +10,9 @@ from tests.simulation.run import readings_of
 from tests.simulation.scenario import parse
 from tests.virtual_time import T0
 
+from etcdscope.agent.store.recording import open_recording
 from etcdscope.model import signal
 from etcdscope.model.source import SourceName
-from etcdscope.store.recording import open_recording
 
 pytestmark = pytest.mark.replay
 

@@ -7,11 +7,11 @@ import pytest
 from tests.simulation.run import agent_of
 from tests.simulation.scenario import parse
 
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.stored_clusters import stored_clusters
 from etcdscope.model.cluster_setup import setup_changes
-from etcdscope.store.archive import Archive
-from etcdscope.store.stored_clusters import stored_clusters
-from etcdscope.surfaces.report.costs import greatest_costs
-from etcdscope.surfaces.report.service_history import read_service
+from etcdscope.tools.report.costs import greatest_costs
+from etcdscope.tools.report.service_history import read_service
 
 SCENARIOS = Path(__file__).parents[1] / "scenarios"
 

@@ -9,9 +9,9 @@ from tests.simulation.run import agent_of
 from tests.simulation.scenario import parse
 from tests.virtual_time import T0
 
-from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.service_history import read_service
+from etcdscope.agent.store.archive import Archive
+from etcdscope.tools.report.availability import ServiceState
+from etcdscope.tools.report.service_history import read_service
 
 pytestmark = pytest.mark.exhaustive
 

@@ -11,16 +11,16 @@ from tests.simulation.run import history_of, run_scenario
 from tests.simulation.scenario import named, parse
 from tests.virtual_time import T0
 
+from etcdscope.agent.sinks import wording
+from etcdscope.agent.sinks.notification import Delay
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.stored_clusters import stored_clusters
 from etcdscope.model.disruption import Harm, ServiceRecord
 from etcdscope.model.impact import outages
 from etcdscope.model.records import replace
 from etcdscope.model.title import Clause, Title
-from etcdscope.sinks import wording
-from etcdscope.sinks.notification import Delay
-from etcdscope.store.archive import Archive
-from etcdscope.store.stored_clusters import stored_clusters
-from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.history import read_history
+from etcdscope.tools.report.availability import ServiceState
+from etcdscope.tools.report.history import read_history
 
 pytestmark = pytest.mark.replay
 OUTAGE, STALL = "only-apiserver-loses-its-member", "stall-ends-the-controllers"

@@ -7,9 +7,9 @@ from tests.simulation.rules import violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
+from etcdscope.agent.sinks import wording
 from etcdscope.model.incident import EventKind
 from etcdscope.model.records import replace
-from etcdscope.sinks import wording
 
 pytestmark = pytest.mark.replay
 THREE = "cluster m1 m2 m3 leader=m1"

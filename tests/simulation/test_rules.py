@@ -7,7 +7,7 @@ from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 from tests.simulation.truth import Fault, Kind, Lack
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.model.finding import Subject
 from etcdscope.model.records import replace
 from etcdscope.model.vitals import VitalSign

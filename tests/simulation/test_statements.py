@@ -5,7 +5,7 @@ from tests.simulation.rules import CLAIMS_WRITES, violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
-from etcdscope.diagnose.sentence import headline_incident, most_serious
+from etcdscope.core.diagnose.sentence import headline_incident, most_serious
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Incident
 

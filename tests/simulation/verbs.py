@@ -19,12 +19,12 @@ from tests.simulation.rights import User
 from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, value
 from tests.virtual_time import T0
 
+from etcdscope.agent.sources.registry.deleted_keys import comes_and_goes
 from etcdscope.model.cluster import Role
 from etcdscope.model.signal import TABLE
 from etcdscope.model.values.deletion import DeletedGroup, KeyDeletion
 from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount, Orphan
 from etcdscope.model.values.logs import LogEvent
-from etcdscope.sources.registry.deleted_keys import comes_and_goes
 
 Settings = Mapping[str, str]
 _CONDITIONS = frozenset(f.name for f in fields(Conditions))

@@ -1,4 +1,4 @@
-"""Connects the engine that `app/watching.py` builds to the simulated world."""
+"""Connects the engine that `agent/wiring/watching.py` builds to the simulated world."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,14 +12,14 @@ from tests.simulation.http_client import SimHttpClient
 from tests.simulation.sources import simulated
 from tests.simulation.world import World
 
-from etcdscope.app.access import EtcdRoute
+from etcdscope.agent.monitoring.engine import Engine
+from etcdscope.agent.monitoring.fleet import ClusterWatcher
+from etcdscope.agent.sources.hashes import HashesSource
+from etcdscope.agent.sources.liveness import LivenessSource
+from etcdscope.agent.wiring.access import EtcdRoute
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
-from etcdscope.monitoring.engine import Engine
-from etcdscope.monitoring.fleet import ClusterWatcher
-from etcdscope.sources.hashes import HashesSource
-from etcdscope.sources.liveness import LivenessSource
 
 # Simulated members have no keys.
 _READ_KEYS = (SourceName.DELETIONS, SourceName.CHANGES, SourceName.SCOPES, SourceName.REGISTRY)
@@ -38,10 +38,10 @@ def connected_to(world: World) -> Iterator[None]:
 
     with (
         patch("etcdscope.app.watcher_factory.ClusterWatcher", watcher),
-        patch("etcdscope.etcd.clients.EtcdClient", partial(SimClient, world)),
+        patch("etcdscope.clients.etcd.clients.EtcdClient", partial(SimClient, world)),
         patch.object(EtcdRoute, "page_fetcher", lambda *_: SimHttpClient(world)),
         patch.multiple(
-            "etcdscope.app.watching",
+            "etcdscope.agent.wiring.watching",
             route_to=partial(_route, world),
             HttpClient=lambda *_: SimHttpClient(world),
             LivenessSource=partial(LivenessSource, connect=connect),

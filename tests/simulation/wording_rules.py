@@ -2,10 +2,10 @@
 
 import re
 
+from etcdscope.agent.sinks import wording
+from etcdscope.agent.sinks.notification import Notification, NotificationThread
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
-from etcdscope.sinks import wording
-from etcdscope.sinks.notification import Notification, NotificationThread
 
 JARGON = re.compile(
     r"\b(voters?|margin|(pre-)?candidates?|serializable|linearizable)\b(?![-=])", re.IGNORECASE

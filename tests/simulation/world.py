@@ -11,7 +11,7 @@ from tests.simulation.scenario import Scenario, ScenarioError, ScenarioEvent
 from tests.simulation.truth import Truth
 from tests.simulation.verbs import happen
 
-from etcdscope.diagnose.closures import new_closure
+from etcdscope.core.diagnose.closures import new_closure
 from etcdscope.model.records import replace
 
 # An agent that lags for more than a second still runs this long between two stalls.

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from tests.sinks.fakes import RealClock
 
-from etcdscope.sinks.queue import Queue
-from etcdscope.sinks.queue_file import QueueFile
+from etcdscope.agent.sinks.queue import Queue
+from etcdscope.agent.sinks.queue_file import QueueFile
 
 
 async def main(path: Path) -> None:

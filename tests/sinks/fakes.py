@@ -11,11 +11,11 @@ from typing import Any
 
 from aiohttp import web
 
+from etcdscope.agent.sinks.alert_identity import AlertIdentity
+from etcdscope.agent.sinks.notification import Notification, NotificationThread
 from etcdscope.model.finding import Evidence, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Step
 from etcdscope.model.records import replace
-from etcdscope.sinks.alert_identity import AlertIdentity
-from etcdscope.sinks.notification import Notification, NotificationThread
 
 AT = 1_795_330_152.25
 M1 = "8e9e05c52164694d"

@@ -8,12 +8,12 @@ from tests.sinks.fakes import incident
 from tests.sinks.test_outbox import running
 from tests.virtual_time import VirtualClock, VirtualLoop
 
+from etcdscope.agent.sinks.chat_text import fitting_lines, heading_of
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.notification import Summary
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.model.records import replace
-from etcdscope.sinks.chat_text import fitting_lines, heading_of
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.notification import Summary
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.tracking import ClusterLabels
 
 NAMES = [f"prod-{number:02}" for number in range(60)]
 

@@ -8,11 +8,11 @@ from tests.sinks.fakes import FakeClock, incident, opened, receiving
 from tests.sinks.receivers.test_on_call import deliver
 from tests.sinks.test_routing import queued, receiver, silence
 
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.model.finding import SELF, Subject
 from etcdscope.model.records import replace
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.tracking import ClusterLabels
 
 PAGER_FAILS = incident(id="own", cause="sink-failing", subject=Subject("self", "pager"))
 STORE_FAILS = incident(id="own", cause="store-failing", subject=SELF)

@@ -9,13 +9,13 @@ from tests.sinks.receivers.test_on_call import HUGE, deliver, to_apprise, to_tea
 from tests.sinks.simulation import NAMES
 from tests.sinks.test_paging import CHATS
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
+from etcdscope.agent.sinks.chat_text import fitting_lines
+from etcdscope.agent.sinks.notification import Summary
+from etcdscope.agent.sinks.wording import brief_details
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.runbooks.incidents import fit_to
 from etcdscope.model.records import replace
-from etcdscope.runbooks.incidents import fit_to
-from etcdscope.sinks.chat_text import fitting_lines
-from etcdscope.sinks.notification import Summary
-from etcdscope.sinks.wording import brief_details
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 

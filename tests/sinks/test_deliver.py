@@ -5,12 +5,12 @@ import pytest
 from tests.deadline import until
 from tests.sinks.fakes import AT, FakeClock, FakeSink, incident, opened
 
+from etcdscope.agent.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encode_event
+from etcdscope.agent.sinks.http import BusyError, RefusedError
+from etcdscope.agent.sinks.notification import Notification
+from etcdscope.agent.sinks.queue import Queue
 from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encode_event
-from etcdscope.sinks.http import BusyError, RefusedError
-from etcdscope.sinks.notification import Notification
-from etcdscope.sinks.queue import Queue
 
 
 def make(sink: FakeSink, waiting: int = 0, **options: Any) -> Delivery:

@@ -14,14 +14,14 @@ from tests.sinks.test_policy import DOWN, FROZEN, HUNG, NO_QUORUM, NOSPACE, SLOW
 from tests.sinks.test_queue import saved
 from tests.sinks.test_routing import make, silence
 
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.apprise import AppriseOptions
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.model.episode import DEFAULT_WAITS, NO_WAITS
 from etcdscope.model.finding import Severity
 from etcdscope.model.records import replace
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.apprise import AppriseOptions
-from etcdscope.sinks.receivers.webhook import WebhookOptions
-from etcdscope.sinks.tracking import ClusterLabels
 
 NEAR = found("quota-near", "m1")
 VERY_SLOW = replace(SLOW, severity=Severity.CRITICAL)
@@ -178,7 +178,7 @@ async def test_no_alert_gets_worse_unnoticed_a_pair_pages_like_one_and_all_end(w
 async def test_a_restart_neither_pages_again_nor_leaves_an_alert_open(
     tmp_path, delivered, monkeypatch
 ):
-    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 0)  # no writer runs
+    monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", 0)  # no writer runs
     async with pagerduty() as service:
 
         def start():

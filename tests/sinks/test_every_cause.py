@@ -8,16 +8,16 @@ from tests.scenarios.story import pinned
 from tests.simulation.scenario import SCENARIOS, read
 from tests.sinks.fakes import changed, closed, incident, opened
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.risks import Redundancy
-from etcdscope.diagnose.titles.wording import title_of
+from etcdscope.agent.sinks.notification import NotificationThread
+from etcdscope.agent.sinks.receivers.google_chat import text
+from etcdscope.agent.sinks.wording import title
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.risks import Redundancy
+from etcdscope.core.diagnose.titles.wording import title_of
+from etcdscope.core.runbooks.incidents import fit_to
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.runbooks.incidents import fit_to
-from etcdscope.sinks.notification import NotificationThread
-from etcdscope.sinks.receivers.google_chat import text
-from etcdscope.sinks.wording import title
 
 THREAD = NotificationThread(cluster="prod-eu-1", url="https://example.com/incident")
 

@@ -8,8 +8,15 @@ import pytest
 from aiohttp import web
 from tests.sinks.fakes import AT, garbling, receiving
 
+from etcdscope.agent.sinks.http import (
+    BusyError,
+    Post,
+    Receiver,
+    RefusedError,
+    RejectedError,
+    Secret,
+)
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.http import BusyError, Post, Receiver, RefusedError, RejectedError, Secret
 from etcdscope_lab.certificates import Authority
 
 

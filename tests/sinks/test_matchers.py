@@ -2,8 +2,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from etcdscope.agent.sinks.matchers import LabelMatcher, all_match, parse_matchers
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.sinks.matchers import LabelMatcher, all_match, parse_matchers
 
 LABELS = {"cluster": "prod-1", "example.com/team": 'a, "b"', "site": "São Paulo"}
 

@@ -3,13 +3,13 @@
 import pytest
 from tests.sinks.test_policy import DOWN, FROZEN, HUNG, NO_QUORUM, NOSPACE, SLOW, Monitor, found
 
+from etcdscope.agent.alias import alias_of
+from etcdscope.agent.sinks import wording
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Level, MemberState, Verdict
 from etcdscope.model.records import replace
-from etcdscope.sinks import wording
-from etcdscope.sinks.alias import alias_of
-from etcdscope.sinks.tracking import ClusterLabels
 
 HEALTHY = Verdict(Level.OK, "Healthy: 3 of 3 members up.", voters=3, margin=1)
 PAGER = {"summarizes": False}

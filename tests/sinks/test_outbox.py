@@ -8,12 +8,12 @@ import pytest
 from tests.deadline import HANG_S, until
 from tests.sinks.fakes import AT, FakeClock, FakeSink, incident, opened
 
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.queue import Bounds
+from etcdscope.agent.sinks.queue_file import QueueFile, QueueFileError
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.queue import Bounds
-from etcdscope.sinks.queue_file import QueueFile, QueueFileError
 
 
 @asynccontextmanager
@@ -139,7 +139,7 @@ def hold_writes(outbox, monkeypatch):
 
 
 async def test_a_crash_right_after_a_page_does_not_lose_its_end(tmp_path, monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", HANG_S)
+    monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", HANG_S)
     sink, path = FakeSink(), tmp_path / "queue.db"
     outbox = Outbox([ReceiverQueue(sink)], FakeClock(), path)
     released = hold_writes(outbox, monkeypatch)
@@ -158,7 +158,7 @@ async def test_a_crash_right_after_a_page_does_not_lose_its_end(tmp_path, monkey
 
 
 async def test_a_hung_disk_delays_only_the_first_message(tmp_path, monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 0.01)
+    monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", 0.01)
     sink = FakeSink()
     outbox = Outbox([ReceiverQueue(sink)], FakeClock(), tmp_path / "queue.db")
     released = hold_writes(outbox, monkeypatch)
@@ -166,7 +166,7 @@ async def test_a_hung_disk_delays_only_the_first_message(tmp_path, monkeypatch):
     async with running(outbox):
         outbox.put([opened(incident(1))])
         await until(lambda: sink.received)
-        monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 2 * HANG_S)
+        monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", 2 * HANG_S)
         outbox.put([opened(incident(2))])
         await until(lambda: len(sink.received) == 2)
         released.set()
@@ -175,7 +175,7 @@ async def test_a_hung_disk_delays_only_the_first_message(tmp_path, monkeypatch):
 
 
 async def test_an_outbox_without_incidents_sleeps_until_one_opens(monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.outbox.TICK_SECONDS", 0.001)
+    monkeypatch.setattr("etcdscope.agent.sinks.outbox.TICK_SECONDS", 0.001)
     outbox, ticks = Outbox([ReceiverQueue(FakeSink())], FakeClock()), []
     monkeypatch.setattr(outbox.router, "catch_up", lambda: ticks.append(True))
 
@@ -191,7 +191,7 @@ async def test_a_full_disk_delays_no_message(tmp_path, monkeypatch):
     def full(*rows):
         raise QueueFileError("the disk is full")
 
-    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 2 * HANG_S)
+    monkeypatch.setattr("etcdscope.agent.sinks.queue.WRITE_AHEAD_SECONDS", 2 * HANG_S)
     sink = FakeSink()
     outbox = Outbox([ReceiverQueue(sink)], FakeClock(), tmp_path / "queue.db")
     monkeypatch.setattr(outbox.queue.file, "write", full)

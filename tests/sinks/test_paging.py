@@ -6,14 +6,14 @@ from collections.abc import Callable, Sequence
 import pytest
 from tests.sinks.fakes import FakeClock, Request, changed, closed, incident, opened, receiving
 
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers import ReceiverOptions
+from etcdscope.agent.sinks.receivers.google_chat import GoogleChatOptions
+from etcdscope.agent.sinks.receivers.ntfy import NtfyOptions
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, Incident
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers import ReceiverOptions
-from etcdscope.sinks.receivers.google_chat import GoogleChatOptions
-from etcdscope.sinks.receivers.ntfy import NtfyOptions
-from etcdscope.sinks.receivers.slack import SlackOptions
-from etcdscope.sinks.receivers.webhook import WebhookOptions
 
 PAGE = incident()
 WORSE = incident(severity=Severity.CRITICAL)

@@ -3,9 +3,9 @@
 import pytest
 from tests.sinks.fakes import AT, incident
 
+from etcdscope.agent.sinks.past_events import PastEvents
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.sinks.past_events import PastEvents
 
 SLOW = incident()
 WORSE = incident(severity=Severity.CRITICAL, cause="disk-hung")

@@ -4,24 +4,24 @@ import pytest
 from tests.sinks.fakes import AT, FakeClock, FakeSink, changed
 from tests.sinks.test_routing import silence
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.accepting import mark_accepted
-from etcdscope.diagnose.description import Context
-from etcdscope.diagnose.lifecycle.follow import follow
-from etcdscope.diagnose.lifecycle.state import Tracking
-from etcdscope.diagnose.policy.kinds import MEASURED, MEMBER_LOST, URGENT
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.matchers import parse_matchers
+from etcdscope.agent.sinks.notification import closing_event
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.tracking import ClusterLabels
+from etcdscope.agent.sinks.wording import brief_details
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.accepting import mark_accepted
+from etcdscope.core.diagnose.description import Context
+from etcdscope.core.diagnose.lifecycle.follow import follow
+from etcdscope.core.diagnose.lifecycle.state import Tracking
+from etcdscope.core.diagnose.policy.kinds import MEASURED, MEMBER_LOST, URGENT
 from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.episode import DEFAULT_WAITS, NO_WAITS, Waits
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import warnings_and_critical
 from etcdscope.model.records import replace
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.matchers import parse_matchers
-from etcdscope.sinks.notification import closing_event
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.sinks.wording import brief_details
-from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
+from etcdscope.tools.report.short_episodes import ShortFaults, short_faults
 
 CATALOG = {detector.id: detector for detector in DETECTORS}
 CONTEXT = Context("c1", {name: name for name in ("m1", "m2", "m3")})

@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager, closing
 import pytest
 from tests.sinks.fakes import AT, garbling, receiving
 
+from etcdscope.agent.sinks.http import Post, Receiver
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.http import Post, Receiver
 
 GRANTED, FORBIDDEN = b"\x00", b"\x02"
 

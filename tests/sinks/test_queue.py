@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from tests.deadline import until
 from tests.sinks.fakes import FakeClock
 
-from etcdscope.sinks.queue import Bounds, Queue
-from etcdscope.sinks.queue_file import QueueEntry, QueueFile, QueueFileError
+from etcdscope.agent.sinks.queue import Bounds, Queue
+from etcdscope.agent.sinks.queue_file import QueueEntry, QueueFile, QueueFileError
 
 ROOT = Path(__file__).parents[2]
 

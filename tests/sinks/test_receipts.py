@@ -2,8 +2,8 @@ from tests.sinks.fakes import AT, closed, incident, opened
 from tests.sinks.test_paging import emptied
 from tests.sinks.test_routing import agent, make, receiver
 
-from etcdscope.sinks.http import RefusedError
-from etcdscope.sinks.receipts import Receipt
+from etcdscope.agent.sinks.http import RefusedError
+from etcdscope.agent.sinks.receipts import Receipt
 
 
 async def test_receipts_survive_the_end_of_the_incident_and_a_restart(tmp_path):
@@ -20,7 +20,7 @@ async def test_receipts_survive_the_end_of_the_incident_and_a_restart(tmp_path):
 
 
 async def test_only_the_latest_incidents_keep_their_receipts(monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.receipts.MAX_INCIDENTS", 2)
+    monkeypatch.setattr("etcdscope.agent.sinks.receipts.MAX_INCIDENTS", 2)
     outbox = make(receiver())
 
     outbox.put(opened(incident(number)) for number in (1, 2, 3))

@@ -10,11 +10,11 @@ from tests.sinks.pair.test_pairing import paired
 from tests.sinks.simulation import simulated
 from tests.sinks.test_routing import SLOW, agent, kinds, make, silence
 
+from etcdscope.agent.sinks.matchers import parse_matchers
+from etcdscope.agent.sinks.pair.status import PairCursor
+from etcdscope.agent.sinks.silences import NO_END, Silence, SilenceWindows
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
-from etcdscope.sinks.matchers import parse_matchers
-from etcdscope.sinks.pair.status import PairCursor
-from etcdscope.sinks.silences import NO_END, Silence, SilenceWindows
 
 HOUR, WEEK = 3600.0, 7 * 86_400.0
 # AT is Sunday, 07:49 in Berlin.

@@ -5,12 +5,12 @@ from tests.sinks.fakes import AT, FakeClock, closed, opened
 from tests.sinks.simulation import NAMES, Chat, event, notifying, simulated
 from tests.sinks.test_routing import silence
 
+from etcdscope.agent.sinks.named import NamedReceiver, queues_of
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.repeat import RepeatOptions
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.named import NamedReceiver, queues_of
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.repeat import RepeatOptions
-from etcdscope.sinks.receivers.slack import SlackOptions
 
 
 @simulated

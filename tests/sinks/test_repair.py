@@ -3,8 +3,8 @@
 import pytest
 from tests.sinks.test_policy import CATALOG, DOWN, NO_QUORUM, Monitor, found
 
-from etcdscope.diagnose.policy.repair import _INTENDED, REPAIR_SECONDS
-from etcdscope.diagnose.policy.thread import with_replacement
+from etcdscope.core.diagnose.policy.repair import _INTENDED, REPAIR_SECONDS
+from etcdscope.core.diagnose.policy.thread import with_replacement
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level, MemberState, Verdict

@@ -7,17 +7,17 @@ from tests.deadline import until
 from tests.sinks.fakes import AT, FakeClock, FakeSink, changed, closed, incident, opened
 from tests.sinks.test_outbox import running
 
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.matchers import parse_matchers
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.routing import GROUP_WAIT_SECONDS, SETTLE_SECONDS
+from etcdscope.agent.sinks.silences import Silence
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.incident import Event, EventKind, Level, Verdict
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.matchers import parse_matchers
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.routing import GROUP_WAIT_SECONDS, SETTLE_SECONDS
-from etcdscope.sinks.silences import Silence
-from etcdscope.sinks.tracking import ClusterLabels
 
 SLOW = incident()
 WORSE = incident(severity=Severity.CRITICAL, cause="disk-hung")
@@ -175,7 +175,7 @@ def test_a_silenced_incident_passes_once_the_verdict_has_no_quorum():
 
 
 def test_a_full_store_drops_an_expired_silence_but_no_active_one(monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.silences.MAX_SILENCES", 1)
+    monkeypatch.setattr("etcdscope.agent.sinks.silences.MAX_SILENCES", 1)
     outbox = make()
     silence(outbox)
 
@@ -264,7 +264,7 @@ def received(queue):
 
 
 async def test_a_removed_receiver_gets_its_ends_and_a_new_one_the_open_incidents(monkeypatch):
-    monkeypatch.setattr("etcdscope.sinks.outbox.TICK_SECONDS", 0.001)
+    monkeypatch.setattr("etcdscope.agent.sinks.outbox.TICK_SECONDS", 0.001)
     removed, moved, new = receiver(to="A"), receiver(to="B"), receiver("", "chat 2", "C")
     outbox = make(removed, receiver("", "chat 2", "B"))
     async with running(outbox):

@@ -7,9 +7,9 @@ from tests.sinks.fakes import changed, closed, opened
 from tests.sinks.simulation import NAMES, Chat, event, notifying, parts, simulated
 from tests.sinks.test_bursts import LOST
 
+from etcdscope.agent.sinks.http import RefusedError, RejectedError
+from etcdscope.agent.sinks.notification import Summary
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.http import RefusedError, RejectedError
-from etcdscope.sinks.notification import Summary
 
 pytestmark = pytest.mark.parametrize("summarizes", [True, False], ids=["chat", "pager"])
 

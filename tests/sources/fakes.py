@@ -3,12 +3,12 @@
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from etcdscope.etcd.answers import Membership, ResponseHeader, Status
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.clients.etcd.answers import Membership, ResponseHeader, Status
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.net.http_pool import HttpAnswer
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.reading import Observation, Reading, Value
 from etcdscope.model.signal import Signal
-from etcdscope.net.http_pool import HttpAnswer
 
 ENDPOINT = "http://10.0.0.1:2379"
 HEADER = ResponseHeader("cdf818194e3a8c32", "8e9e05c52164694d", 7, 2)

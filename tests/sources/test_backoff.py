@@ -3,12 +3,12 @@
 from tests.sources.fakes import ENDPOINT, HEADER, FakeClient, FakePages, value
 from tests.sources.test_status import STATUS
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.probe import ProbeSource
+from etcdscope.agent.sources.status import StatusSource
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import CLUSTER_ID, DB_BYTES, LINEARIZABLE_OK
-from etcdscope.sources.probe import ProbeSource
-from etcdscope.sources.status import StatusSource
 
 DENIED = EtcdError(Failure.PERMISSION_DENIED, "denied")
 LISTS = (MemberList(()), MemberList((), linearizable=True))

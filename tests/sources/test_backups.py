@@ -10,10 +10,10 @@ from tests.etcd.bolt.test_file import SMALL
 from tests.inputs.packings import PACKINGS, tarred
 from tests.sources.fakes import value
 
+from etcdscope.agent.sources.backups import MAX_CHECKED_FILES, BackupsSource
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.values.kubernetes import BackupSnapshot
-from etcdscope.sources.backups import MAX_CHECKED_FILES, BackupsSource
 
 PAGES = bytes(16) + bytes.fromhex("edda0ced") + b"\x01" * (2 * 4096 - 20)
 WHOLE = PAGES + hashlib.sha256(PAGES).digest()

@@ -3,10 +3,10 @@
 import pytest
 from tests.store.weeks import DAY, HOUR, MIB, past, write_history
 
-from etcdscope.sources.baseline import BaselineSource
-from etcdscope.store.archive import Archive
-from etcdscope.store.database import FILE
-from etcdscope.store.past_hours import stored_hours
+from etcdscope.agent.sources.baseline import BaselineSource
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.database import FILE
+from etcdscope.agent.store.past_hours import stored_hours
 
 END = 20_800 * DAY
 

@@ -5,9 +5,15 @@ from tests.detect.windows import window
 from tests.sources.fakes import values
 from tests.sources.kubernetes.cadvisor import BUILD, node_series
 
-from etcdscope.detect.facts.shortage import neighbours_unseen
+from etcdscope.agent.sources.cadvisor import (
+    CPU_SECONDS,
+    CPU_WAITING,
+    WRITTEN,
+    NodeSample,
+    NodeUsage,
+)
+from etcdscope.core.detect.facts.shortage import neighbours_unseen
 from etcdscope.model import signal as s
-from etcdscope.sources.cadvisor import CPU_SECONDS, CPU_WAITING, WRITTEN, NodeSample, NodeUsage
 
 ETCD = {"container": "etcd", "namespace": "kube-system", "pod": "etcd-cp-1"}
 

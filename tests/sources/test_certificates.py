@@ -8,13 +8,13 @@ import pytest
 from tests.sources.fakes import values
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.etcd.certificates import PresentedCertificate
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Security
+from etcdscope.agent.sources.certificates import CertificatesSource
+from etcdscope.clients.etcd.certificates import PresentedCertificate
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.settings import Security
 from etcdscope.model.cluster import Certificate
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import CERTIFICATE, CERTIFICATE_END
-from etcdscope.sources.certificates import CertificatesSource
 from etcdscope_lab.certificates import Authority
 
 END = datetime(2027, 1, 1, tzinfo=UTC)

@@ -4,7 +4,7 @@ from email.utils import formatdate
 
 import pytest
 
-from etcdscope.sources.clock import ClockOffset
+from etcdscope.agent.sources.clock import ClockOffset
 
 NOW = 1_795_330_912.0
 

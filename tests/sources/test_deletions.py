@@ -3,14 +3,14 @@
 import pytest
 from tests.detect.windows import NOW, window
 
-from etcdscope.detect.families.database.deletions import keys_deleted
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.deletions import DeletionSource
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.core.detect.families.database.deletions import keys_deleted
 from etcdscope.model import signal as signals
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, KeyDeletion
-from etcdscope.sources.deletions import DeletionSource
 
 
 class Member(DeletionSource):

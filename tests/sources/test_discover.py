@@ -5,11 +5,11 @@ from collections.abc import Mapping, Sequence
 import pytest
 from tests.detect.windows import Away, ago, look, refused, timing_out, window
 
+from etcdscope.agent.sources.discover import choose_endpoints, choose_from_window, normalise_url
 from etcdscope.model.cluster import Member
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import ADVERTISED_STATE, PORT_STATE
-from etcdscope.sources.discover import choose_endpoints, choose_from_window, normalise_url
 
 M1 = Member("1", "m1", (), ("http://10.0.0.1:2379",))
 M2 = Member("2", "m2", (), ("http://10.0.0.2:2379",))

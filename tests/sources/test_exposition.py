@@ -11,13 +11,13 @@ from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.samples import Sample
 from tests.sources import recorded
 
+from etcdscope.agent.sources.exposition import IncrementalParser
+from etcdscope.agent.sources.samples import MalformedError, SeriesCache
+from etcdscope.agent.sources.series import SeriesNames
+from etcdscope.agent.sources.sums import StreamingParser
 from etcdscope.model.reading import Histogram, Observation
 from etcdscope.model.signal import BY_METRIC, SECONDARY_SIGNALS, Kind, Signal, Unit
 from etcdscope.model.source import SourceName
-from etcdscope.sources.exposition import IncrementalParser
-from etcdscope.sources.samples import MalformedError, SeriesCache
-from etcdscope.sources.series import SeriesNames
-from etcdscope.sources.sums import StreamingParser
 
 SIZE = Signal("size", Unit.BYTES, Kind.GAUGE, SourceName.METRICS, ("new_size", "old_size"))
 CALLS = Signal("calls", Unit.COUNT, Kind.COUNTER, SourceName.METRICS, ("calls_total",), by="code")

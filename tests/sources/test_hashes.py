@@ -9,15 +9,7 @@ import pytest
 from tests.sources.fakes import HEADER, value, values
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
-from etcdscope.detect.facts.stored_hashes import HashState, LastCompaction
-from etcdscope.etcd.answers import HashKV
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.identity import MemberIdentity
-from etcdscope.inputs.recurring import RecurringTime
-from etcdscope.model.cluster import Hashed
-from etcdscope.model.reading import Failure, Reading
-from etcdscope.model.signal import AUTH_ON, HASHED
-from etcdscope.sources.hashes import (
+from etcdscope.agent.sources.hashes import (
     FIRST_ROUND_DELAY_SECONDS,
     MAX_RETRIES,
     RETRY_DELAY_SECONDS,
@@ -26,6 +18,14 @@ from etcdscope.sources.hashes import (
     HashTargets,
     LargeHashes,
 )
+from etcdscope.clients.etcd.answers import HashKV
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.identity import MemberIdentity
+from etcdscope.core.detect.facts.stored_hashes import HashState, LastCompaction
+from etcdscope.inputs.recurring import RecurringTime
+from etcdscope.model.cluster import Hashed
+from etcdscope.model.reading import Failure, Reading
+from etcdscope.model.signal import AUTH_ON, HASHED
 
 M1, M2, M3 = (f"http://m{i}:2379" for i in (1, 2, 3))
 COMPACTED = EtcdError(Failure.REJECTED, "no", "mvcc: required revision has been compacted")

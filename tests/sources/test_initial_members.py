@@ -3,12 +3,12 @@
 import pytest
 from tests.detect.windows import NOW
 
+from etcdscope.agent.sources.initial_members import confirmed_members, initial_members
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import PEER_SENT_BYTES
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.initial_members import confirmed_members, initial_members
 
 CLUSTER = ",".join(f"m{n}=http://10.0.0.{n}:2380" for n in (1, 2, 3))
 INITIAL = initial_members(["etcd", "--initial-cluster", CLUSTER, "-initial-cluster-token=t"])

@@ -7,10 +7,10 @@ import pytest
 from tests.deadline import HANG_S
 from tests.live.watched import security_of
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpClient
-from etcdscope.sources import listeners
-from etcdscope.sources.metrics import MAX_BYTES
+from etcdscope.agent.sources import listeners
+from etcdscope.agent.sources.metrics import MAX_BYTES
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.http import HttpClient
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

@@ -12,22 +12,22 @@ import pytest
 from tests.deadline import HANG_S, until
 from tests.sources.fakes import value, values
 
-from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.http import HttpClient
-from etcdscope.etcd.settings import Security
+from etcdscope.agent.sources.certificates import CertificatesSource
+from etcdscope.agent.sources.discover import choose_endpoints
+from etcdscope.agent.sources.liveness import LivenessSource
+from etcdscope.agent.sources.members import MembersSource
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.agent.sources.ports import PortsSource
+from etcdscope.agent.sources.probe import ProbeSource
+from etcdscope.agent.sources.raft_status import RaftStatusSource
+from etcdscope.agent.sources.status import StatusSource
+from etcdscope.clients.etcd.client import EtcdClient
+from etcdscope.clients.etcd.http import HttpClient
+from etcdscope.clients.etcd.settings import Security
 from etcdscope.model import signal as s
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.protocols import Source
 from etcdscope.model.reading import Failure, Reading
-from etcdscope.sources.certificates import CertificatesSource
-from etcdscope.sources.discover import choose_endpoints
-from etcdscope.sources.liveness import LivenessSource
-from etcdscope.sources.members import MembersSource
-from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.ports import PortsSource
-from etcdscope.sources.probe import ProbeSource
-from etcdscope.sources.raft_status import RaftStatusSource
-from etcdscope.sources.status import StatusSource
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]

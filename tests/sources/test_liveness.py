@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 import pytest
 from tests.sources.fakes import ENDPOINT, value, values
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.liveness import Disconnect
-from etcdscope.etcd.settings import Security
+from etcdscope.agent.sources.liveness import LONG_PAUSE_SECONDS, PAUSE_SECONDS, LivenessSource
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.liveness import Disconnect
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import Endpoint
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure
-from etcdscope.net.endpoint import Endpoint
-from etcdscope.sources.liveness import LONG_PAUSE_SECONDS, PAUSE_SECONDS, LivenessSource
 
 PEER = "http://10.0.0.1:2380"
 

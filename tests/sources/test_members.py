@@ -6,11 +6,11 @@ from collections.abc import Sequence
 import pytest
 from tests.sources.fakes import HEADER, FakeClient, value
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.members import MembersSource
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import MEMBER_LIST
-from etcdscope.sources.members import MembersSource
 
 ONE = (Member("1", "m1"),)
 TWO = (*ONE, Member("2", "m2"))

@@ -6,10 +6,10 @@ import pytest
 from tests.sources import recorded
 from tests.sources.fakes import ENDPOINT, FakePages, value, values
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure, Histogram
-from etcdscope.sources.metrics import MetricsSource
 
 # What only appears after a first failure, loss, snapshot or transaction, or with a flag.
 RARE = {

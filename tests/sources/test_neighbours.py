@@ -4,17 +4,17 @@ import os
 
 import pytest
 
+from etcdscope.agent.sources.procfs.files import Files
+from etcdscope.agent.sources.procfs.machine import Disk
+from etcdscope.agent.sources.procfs.matches import ProcessMatch
+from etcdscope.agent.sources.procfs.neighbours import HostPoll, Neighbours
+from etcdscope.agent.sources.procfs.owners import Owners
+from etcdscope.agent.sources.procfs.process import process_observations
+from etcdscope.agent.sources.procfs.scarcity import MemoryPool
+from etcdscope.agent.sources.procfs.storage import DataPaths
 from etcdscope.model.signal import NEIGHBOUR_USE, RESOURCE_USE
 from etcdscope.model.usage import UsageOwner
 from etcdscope.model.values.location import ProcessSetup
-from etcdscope.sources.procfs.files import Files
-from etcdscope.sources.procfs.machine import Disk
-from etcdscope.sources.procfs.matches import ProcessMatch
-from etcdscope.sources.procfs.neighbours import HostPoll, Neighbours
-from etcdscope.sources.procfs.owners import Owners
-from etcdscope.sources.procfs.process import process_observations
-from etcdscope.sources.procfs.scarcity import MemoryPool
-from etcdscope.sources.procfs.storage import DataPaths
 
 ETCD, MIB, UPTIME = 10, 1 << 20, 9_000
 UID = "0a2d3fc7-592e-46b5-8d02-a23af4b3de99"

@@ -6,13 +6,13 @@ import pytest
 from tests.sources.fakes import FakePages, value, values
 from tests.sources.recorded import FOLDER
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.host import HostSource
+from etcdscope.agent.sources.node_exporter import device_of, disk_of, mount_of
+from etcdscope.agent.sources.procfs.local import LocalProcesses
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.inputs import zstd
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure
-from etcdscope.sources.host import HostSource
-from etcdscope.sources.node_exporter import device_of, disk_of, mount_of
-from etcdscope.sources.procfs.local import LocalProcesses
 
 # Of Debian's node_exporter 1.5.0, a second apart; the data directory was a file system in memory.
 ENDPOINT = "http://192.0.2.7:2379"

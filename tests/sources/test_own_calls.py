@@ -3,7 +3,8 @@
 import pytest
 from tests.sources.fakes import values
 
-from etcdscope.etcd.call_counts import CallCounts, counts_of
+from etcdscope.agent.sources.own_calls import OwnCallFilter
+from etcdscope.clients.etcd.call_counts import CallCounts, counts_of
 from etcdscope.model.reading import Observation
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
@@ -12,7 +13,6 @@ from etcdscope.model.signal import (
     GRPC_STARTED,
     SLOW_WATCHERS,
 )
-from etcdscope.sources.own_calls import OwnCallFilter
 
 RANGE = "etcdserverpb.KV/Range"
 

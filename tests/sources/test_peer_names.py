@@ -4,10 +4,10 @@ import threading
 
 import pytest
 
+from etcdscope.agent.sources.peer_names import PeerNamesSource, look_up
 from etcdscope.model.cluster import Member
 from etcdscope.model.timeseries.peer_names import PEER_NAMES_ENDPOINT
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.peer_names import PeerNamesSource, look_up
 
 
 def listing(*urls):

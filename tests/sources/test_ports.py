@@ -7,11 +7,11 @@ from tests.deadline import HANG_S
 from tests.sources.fakes import values
 from tests.sources.test_probe import listening
 
-from etcdscope.etcd.settings import Security
+from etcdscope.agent.sources.ports import MAX_URLS, AdvertisedSource, PortsSource
+from etcdscope.agent.sources.tcp_probe import advertised_port, probe_port
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import parse_endpoint
 from etcdscope.model import signal as s
-from etcdscope.net.endpoint import parse_endpoint
-from etcdscope.sources.ports import MAX_URLS, AdvertisedSource, PortsSource
-from etcdscope.sources.tcp_probe import advertised_port, probe_port
 
 
 async def closed_port() -> str:

@@ -7,9 +7,12 @@ import pytest
 from google.protobuf import json_format
 from tests.sources.fakes import ENDPOINT, FakeClient, FakePages, values
 
-from etcdscope.detect.families.database.space import quota_near
-from etcdscope.etcd import answers
-from etcdscope.etcd.proto import method
+from etcdscope.agent.sources.metrics import MetricsSource
+from etcdscope.agent.sources.precedence import Precedence
+from etcdscope.agent.sources.status import StatusSource
+from etcdscope.clients.etcd import answers
+from etcdscope.clients.etcd.proto import method
+from etcdscope.core.detect.families.database.space import quota_near
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Severity
 from etcdscope.model.reading import Failure, Observation, Reading
@@ -17,9 +20,6 @@ from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.precedence import Precedence
-from etcdscope.sources.status import StatusSource
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "newer-etcd" / "3.6.5"
 

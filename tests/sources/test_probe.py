@@ -10,11 +10,11 @@ import pytest
 from tests.deadline import HANG_S
 from tests.sources.fakes import HEADER, FakeClient, FakePages, value, values
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources import probe
+from etcdscope.agent.sources.probe import FAST_READ_SECONDS, ProbeSource
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure
-from etcdscope.sources import probe
-from etcdscope.sources.probe import FAST_READ_SECONDS, ProbeSource
 
 REFUSED = EtcdError(Failure.REFUSED, "nobody listens")
 DENIED = EtcdError(Failure.PERMISSION_DENIED, "may not", "etcdserver: permission denied")

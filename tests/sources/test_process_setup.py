@@ -2,10 +2,10 @@
 
 import pytest
 
+from etcdscope.agent.sources.procfs.files import Files
+from etcdscope.agent.sources.procfs.setup import read_setup
+from etcdscope.agent.sources.procfs.unit_files import UnitFiles
 from etcdscope.model.values.location import ProcessSetup
-from etcdscope.sources.procfs.files import Files
-from etcdscope.sources.procfs.setup import read_setup
-from etcdscope.sources.procfs.unit_files import UnitFiles
 
 SCOPE = f"docker-{'a1' * 32}.scope"
 UNITS = "etc/systemd/system"

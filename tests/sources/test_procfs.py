@@ -15,17 +15,17 @@ import pytest
 from tests.deadline import HANG_S
 from tests.sources.fakes import FakePages, value, values
 
+from etcdscope.agent.sources.host import HostSource
+from etcdscope.agent.sources.procfs import cgroup, command, machine, sockets, storage
+from etcdscope.agent.sources.procfs.cgroup_paths import Cgroups, cgroup_directories
+from etcdscope.agent.sources.procfs.files import Files
+from etcdscope.agent.sources.procfs.local import LocalProcesses
+from etcdscope.agent.sources.procfs.matches import ProcessMatcher
+from etcdscope.agent.sources.procfs.pressure import stall_seconds
+from etcdscope.agent.sources.procfs.process import read_stat
+from etcdscope.agent.sources.procfs.throttling import Throttling
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure, Observation
-from etcdscope.sources.host import HostSource
-from etcdscope.sources.procfs import cgroup, command, machine, sockets, storage
-from etcdscope.sources.procfs.cgroup_paths import Cgroups, cgroup_directories
-from etcdscope.sources.procfs.files import Files
-from etcdscope.sources.procfs.local import LocalProcesses
-from etcdscope.sources.procfs.matches import ProcessMatcher
-from etcdscope.sources.procfs.pressure import stall_seconds
-from etcdscope.sources.procfs.process import read_stat
-from etcdscope.sources.procfs.throttling import Throttling
 
 Write = Callable[[str, str], None]
 

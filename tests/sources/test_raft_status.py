@@ -7,10 +7,10 @@ import pytest
 from tests.sources import recorded
 from tests.sources.fakes import ENDPOINT, FakePages, value, values
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.raft_status import RaftStatusSource
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure, Reading
-from etcdscope.sources.raft_status import RaftStatusSource
 
 PEERS = {f"{peer:x}": {"match": 1, "state": "ProgressStateProbe"} for peer in range(101)}
 

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 from tests.sources.fakes import value, values
 
+from etcdscope.agent.sources.procfs.files import Files
+from etcdscope.agent.sources.procfs.local import LocalProcesses
+from etcdscope.agent.sources.procfs.storage import disk_stack
 from etcdscope.inputs import zstd
 from etcdscope.model import signal as s
-from etcdscope.sources.procfs.files import Files
-from etcdscope.sources.procfs.local import LocalProcesses
-from etcdscope.sources.procfs.storage import disk_stack
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "kernel"
 

@@ -7,8 +7,8 @@ import pytest
 from tests.etcd.bolt.written import Pairs, Written
 from tests.sources.fakes import FakePages
 
-from etcdscope.sources.procfs.files import Files
-from etcdscope.sources.start_options import (
+from etcdscope.agent.sources.procfs.files import Files
+from etcdscope.agent.sources.start_options import (
     LocalMember,
     fetch_start_options,
     fetch_v2_keys,

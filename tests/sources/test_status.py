@@ -3,15 +3,15 @@
 import pytest
 from tests.sources.fakes import ENDPOINT, FakeClient, value, values
 
-from etcdscope.etcd.answers import Status
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.status import StatusSource, parse, parse_alarms, raft_status_works
+from etcdscope.clients.etcd.answers import Status
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model import signal as s
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.status import StatusSource, parse, parse_alarms, raft_status_works
 
 STATUS = Status(
     cluster_id="cdf818194e3a8c32", member_id="8e9e05c52164694d", revision=7, version="3.5.30",

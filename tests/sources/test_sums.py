@@ -4,13 +4,13 @@ import pytest
 from tests.kubernetes import recorded as kubernetes
 from tests.sources.recorded import METRICS, metrics
 
+from etcdscope.agent.sources.exposition import IncrementalParser
+from etcdscope.agent.sources.samples import MalformedError, SeriesCache
+from etcdscope.agent.sources.series import SeriesNames
+from etcdscope.agent.sources.sums import StreamingParser
 from etcdscope.model.signal import BY_METRIC, SECONDARY_SIGNALS
 from etcdscope.model.signal_kubernetes import BY_METRIC as KUBE_METRICS
 from etcdscope.model.signal_kubernetes import SECONDARY_SIGNALS as KUBE_BESIDE
-from etcdscope.sources.exposition import IncrementalParser
-from etcdscope.sources.samples import MalformedError, SeriesCache
-from etcdscope.sources.series import SeriesNames
-from etcdscope.sources.sums import StreamingParser
 
 ETCD = SeriesNames(BY_METRIC, SECONDARY_SIGNALS)
 APISERVER = SeriesNames(KUBE_METRICS, KUBE_BESIDE)

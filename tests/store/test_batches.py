@@ -13,23 +13,23 @@ from tests.simulation.machine import virtual_machine
 from tests.sinks.fakes import FakeSink, incident
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.relay import Relay, StillOpen, read_relayed
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.charts import Wanted
+from etcdscope.agent.store.database import FILE
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.sampler import SLOT
+from etcdscope.agent.store.settings import StoreSettings
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import _open_shared
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.settings import Access
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import DB_BYTES
 from etcdscope.model.source import SourceName
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.relay import Relay, StillOpen, read_relayed
-from etcdscope.store.archive import Archive
-from etcdscope.store.charts import Wanted
-from etcdscope.store.database import FILE
-from etcdscope.store.history import History
-from etcdscope.store.sampler import SLOT
-from etcdscope.store.settings import StoreSettings
 
 # The loss at `kill -9` that docs/contributing/internals.md states.
 LOST_SECONDS = 15.0
@@ -227,7 +227,7 @@ def hang(history):
 
 
 async def test_an_incident_is_in_the_history_before_it_is_sent(agent, tmp_path, monkeypatch):
-    monkeypatch.setattr("etcdscope.store.schedule.WAIT_SECONDS", HANG_S)
+    monkeypatch.setattr("etcdscope.agent.store.schedule.WAIT_SECONDS", HANG_S)
     shared, sent = agent
     released = hang(shared.history)
 
@@ -244,7 +244,7 @@ async def test_an_incident_is_in_the_history_before_it_is_sent(agent, tmp_path, 
 
 
 async def test_a_hung_history_stops_no_page_and_no_reader(agent, monkeypatch):
-    monkeypatch.setattr("etcdscope.store.schedule.WAIT_SECONDS", 0.01)
+    monkeypatch.setattr("etcdscope.agent.store.schedule.WAIT_SECONDS", 0.01)
     shared, sent = agent
     released = hang(shared.history)
 
@@ -257,7 +257,7 @@ async def test_a_hung_history_stops_no_page_and_no_reader(agent, monkeypatch):
 
 
 async def test_a_history_that_cannot_be_written_delays_no_page(agent, monkeypatch):
-    monkeypatch.setattr("etcdscope.store.schedule.WAIT_SECONDS", 2 * HANG_S)
+    monkeypatch.setattr("etcdscope.agent.store.schedule.WAIT_SECONDS", 2 * HANG_S)
     shared, sent = agent
     shared.history._writer._connection.pragma("query_only", 1)
 

@@ -3,7 +3,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from etcdscope.store.chunks import LENGTH, Floats, pack, unpack
+from etcdscope.agent.store.chunks import LENGTH, Floats, pack, unpack
 
 
 def _padded(values: list[float]) -> Floats:

@@ -7,17 +7,17 @@ import numpy as np
 import pytest
 from tests.virtual_time import T0
 
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.charts import Wanted
+from etcdscope.agent.store.clock_correction import correct_history
+from etcdscope.agent.store.database import FILE
+from etcdscope.agent.store.settings import StoreSettings
+from etcdscope.agent.store.writer import Batch, StoreWriter
 from etcdscope.model.clock_correction import ClockCorrection
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.source import SourceName
-from etcdscope.store.archive import Archive
-from etcdscope.store.charts import Wanted
-from etcdscope.store.clock_correction import correct_history
-from etcdscope.store.database import FILE
-from etcdscope.store.settings import StoreSettings
-from etcdscope.store.writer import Batch, StoreWriter
 
 
 def write(directory, since, value):

@@ -8,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.store.evaluations import Cluster
 
+from etcdscope.agent.store.codec import FrameError, FrameTally, Merger, decode, encode, frames
 from etcdscope.inputs import zstd
 from etcdscope.model.cluster import Alarm, Member, MemberList, Role
 from etcdscope.model.evaluation import Criteria, Depth, EvaluationScope
@@ -17,7 +18,6 @@ from etcdscope.model.reading import Failure, Histogram, Observation, Reading
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST, RAFT_STATE, STATUS_ERRORS, TABLE, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.logs import LogEvent, TraceStep
-from etcdscope.store.codec import FrameError, FrameTally, Merger, decode, encode, frames
 
 words = st.text(max_size=8)
 numbers = st.floats() | st.integers() | st.booleans()

@@ -6,9 +6,9 @@ from math import inf
 import pytest
 from tests.disruptions import errors, gap, lost, slow, stop
 
+from etcdscope.agent.store import database, disruptions
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import Subject
-from etcdscope.store import database, disruptions
 
 RECORD = ServiceRecord(
     ((0.0, 100.0), (200.0, 300.0)),

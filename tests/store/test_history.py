@@ -10,6 +10,12 @@ import pytest
 from tests.deadline import HANG_S
 from tests.store.evaluations import START, Cluster
 
+from etcdscope.agent.store import samples
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.charts import Wanted
+from etcdscope.agent.store.database import FILE
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.settings import StoreSettings
 from etcdscope.model.cluster import Certificate, Role
 from etcdscope.model.finding import CLUSTER, BlindSpot, Evidence, RuledOut, Severity, Subject
 from etcdscope.model.incident import (
@@ -28,12 +34,6 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 from etcdscope.model.source import SourceName
 from etcdscope.runtime.threads import Breaks
-from etcdscope.store import samples
-from etcdscope.store.archive import Archive
-from etcdscope.store.charts import Wanted
-from etcdscope.store.database import FILE
-from etcdscope.store.history import History
-from etcdscope.store.settings import StoreSettings
 
 C = "10e5e39849dab251"
 EVER = (0.0, 1e12)
@@ -214,7 +214,7 @@ async def test_events_and_incidents_round_trip(tmp_path: Path) -> None:
 async def test_event_is_written_immediately(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("etcdscope.store.schedule.WAIT_SECONDS", HANG_S)
+    monkeypatch.setattr("etcdscope.agent.store.schedule.WAIT_SECONDS", HANG_S)
     async with History.open(tmp_path) as history, Archive.open(tmp_path) as reader:
         history.append(C, Evaluation(START, ()), [Event(EventKind.OPENED, START, C, _incident())])
         await history.events_written()

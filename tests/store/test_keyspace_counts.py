@@ -6,15 +6,15 @@ import pytest
 from tests.detect.windows import ago, window
 from tests.surfaces.registry.states import LATER, LIVE
 
+from etcdscope.agent.store.facts import made, plain
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.keyspace_counts import KeyspaceCounts, nearest
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
-from etcdscope.store.facts import made, plain
-from etcdscope.store.history import History
-from etcdscope.store.keyspace_counts import KeyspaceCounts, nearest
 
 BOTH = CountHistory().extended(LIVE).extended(LATER)
 

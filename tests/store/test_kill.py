@@ -13,11 +13,11 @@ import apsw
 import pytest
 from tests.store.evaluations import Cluster
 
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.charts import Wanted
+from etcdscope.agent.store.database import FILE
+from etcdscope.agent.store.history import History
 from etcdscope.model.protocols import StoreError
-from etcdscope.store.archive import Archive
-from etcdscope.store.charts import Wanted
-from etcdscope.store.database import FILE
-from etcdscope.store.history import History
 
 pytestmark = pytest.mark.system
 

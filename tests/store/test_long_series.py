@@ -2,18 +2,18 @@
 
 from pathlib import Path
 
-from etcdscope.diagnose.step import State
+from etcdscope.agent.monitoring.engine import Engine
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.long_series import restored
+from etcdscope.agent.store.sampler import Sampler
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import COMPACT_REVISION, COMPACT_REVISION_LONG, DB_BYTES, DB_BYTES_LONG
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.monitoring.engine import Engine
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.store.history import History
-from etcdscope.store.long_series import restored
-from etcdscope.store.sampler import Sampler
 
 C = "10e5e39849dab251"
 START = 1_795_330_000.0

@@ -2,12 +2,12 @@
 
 from pathlib import Path
 
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.persisted import SAVE_EVERY, PersistedStates
+from etcdscope.agent.store.stored_clusters import stored_clusters
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.store.history import History
-from etcdscope.store.persisted import SAVE_EVERY, PersistedStates
-from etcdscope.store.stored_clusters import stored_clusters
 
 NOW = 1_795_330_000.0
 HERE, THERE = "http://10.0.0.1:2379", "http://10.0.0.9:2379"

@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.store.evaluations import Cluster
 
+from etcdscope.agent.store import recording
+from etcdscope.agent.store.recording import Recorder, RecordingError, open_recording
 from etcdscope.model.protocols import StoreError
-from etcdscope.store import recording
-from etcdscope.store.recording import Recorder, RecordingError, open_recording
 
 SWEEPS = Cluster().take(80)
 

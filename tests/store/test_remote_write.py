@@ -5,14 +5,14 @@ from typing import Any
 
 from tests.store.evaluations import Cluster
 
+from etcdscope.agent.store.remote_write import HistoryExporter, _message, write_request
+from etcdscope.agent.store.sampler import SampleStep, SeriesKey
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Histogram, Observation, Reading
 from etcdscope.model.signal import TABLE
 from etcdscope.model.source import SourceName
-from etcdscope.store.remote_write import HistoryExporter, _message, write_request
-from etcdscope.store.sampler import SampleStep, SeriesKey
 
 STEP = SampleStep(
     359_066_000,  # 1 795 330 000 s

@@ -1,3 +1,4 @@
+from etcdscope.agent.store.sampler import Sampler, SeriesKey
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading, Value
 from etcdscope.model.signal import (
@@ -9,7 +10,6 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.store.sampler import Sampler, SeriesKey
 
 
 def _sweep(

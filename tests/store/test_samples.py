@@ -1,8 +1,8 @@
 """The names of the sampled series."""
 
-from etcdscope.store import samples
-from etcdscope.store.database import FILE, open_for_writing
-from etcdscope.store.sampler import SeriesKey
+from etcdscope.agent.store import samples
+from etcdscope.agent.store.database import FILE, open_for_writing
+from etcdscope.agent.store.sampler import SeriesKey
 
 
 def test_the_limit_of_series_holds_for_each_cluster_and_not_for_a_fleet(tmp_path, monkeypatch):

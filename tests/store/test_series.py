@@ -1,9 +1,9 @@
 import numpy as np
 import pytest
 
+from etcdscope.agent.store.chunks import Floats
+from etcdscope.agent.store.series import How, Run, of_histogram, reduced, runs
 from etcdscope.model.reading import Histogram, quantile
-from etcdscope.store.chunks import Floats
-from etcdscope.store.series import How, Run, of_histogram, reduced, runs
 
 N = float("nan")
 

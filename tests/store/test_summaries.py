@@ -8,16 +8,16 @@ import numpy as np
 import pytest
 from tests.store.weeks import BOUNDS, DAY, GIB, HOUR, MIB, past, write_history
 
+from etcdscope.agent.store import charts
+from etcdscope.agent.store.charts import Wanted
+from etcdscope.agent.store.chunks import LENGTH
+from etcdscope.agent.store.database import FILE, open_for_reading
+from etcdscope.agent.store.hours import line_of, pack_day, row_width, summarize, unpack_day
+from etcdscope.agent.store.sampler import bounds_text
+from etcdscope.agent.store.series import How, of_histogram, reduced
+from etcdscope.agent.store.settings import StoreSettings
+from etcdscope.agent.store.writer import Batch, StoreWriter
 from etcdscope.model.protocols import Evaluation
-from etcdscope.store import charts
-from etcdscope.store.charts import Wanted
-from etcdscope.store.chunks import LENGTH
-from etcdscope.store.database import FILE, open_for_reading
-from etcdscope.store.hours import line_of, pack_day, row_width, summarize, unpack_day
-from etcdscope.store.sampler import bounds_text
-from etcdscope.store.series import How, of_histogram, reduced
-from etcdscope.store.settings import StoreSettings
-from etcdscope.store.writer import Batch, StoreWriter
 
 END = 20_800 * DAY + 10 * HOUR
 SIZES = [GIB - age * MIB for age in range(48, -1, -1)]

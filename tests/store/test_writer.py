@@ -6,9 +6,9 @@ from pathlib import Path
 import apsw
 from tests.store.evaluations import START
 
+from etcdscope.agent.store.settings import StoreSettings
+from etcdscope.agent.store.writer import Batch, StoreWriter
 from etcdscope.model.protocols import Evaluation
-from etcdscope.store.settings import StoreSettings
-from etcdscope.store.writer import Batch, StoreWriter
 
 
 def test_merging_keeps_up_with_many_clusters(tmp_path: Path) -> None:

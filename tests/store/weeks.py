@@ -5,13 +5,13 @@ from contextlib import closing
 from math import inf
 from pathlib import Path
 
+from etcdscope.agent.store import ledger, samples
+from etcdscope.agent.store.database import FILE, open_for_writing, transaction
+from etcdscope.agent.store.sampler import Sampler
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Histogram, Observation, Reading
 from etcdscope.model.signal import DB_BYTES, DB_IN_USE_BYTES, QUOTA_BYTES, WAL_FSYNC
 from etcdscope.model.source import SourceName
-from etcdscope.store import ledger, samples
-from etcdscope.store.database import FILE, open_for_writing, transaction
-from etcdscope.store.sampler import Sampler
 
 HOUR, DAY, MIB, GIB = 3600, 86_400, 2**20, 2**30
 BOUNDS = (0.001, 0.002, 0.032, 0.064, inf)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.store.evaluations import Cluster
 
-from etcdscope.store.history import History
+from etcdscope.agent.store.history import History
 
 
 async def main() -> None:

@@ -4,9 +4,9 @@ import numpy as np
 import pytest
 from tests.surfaces.states import incident
 
+from etcdscope.agent.views.actions import CHARTS, actions_of
+from etcdscope.agent.views.chart_data import Drawn
 from etcdscope.model.finding import CLUSTER, Severity
-from etcdscope.surfaces.view.actions import CHARTS, actions_of
-from etcdscope.surfaces.view.chart_data import Drawn
 
 T0 = 1_700_000_000.0
 AT = T0 + np.arange(0.0, 300.0, 5.0)

@@ -14,15 +14,16 @@ from tests.sinks.test_every_cause import incidents_of
 from tests.surfaces import states
 from tests.surfaces.test_text import CASES
 
-from etcdscope.app import connection
-from etcdscope.app.checking import Checked
-from etcdscope.cli.monitor.checking import print_verdict
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.agent.wiring import connection
+from etcdscope.cli.commands.checking import print_verdict
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.runbooks.connection import ClientIdentity
 from etcdscope.model.incident import Step, needing_attention
 from etcdscope.model.records import replace
 from etcdscope.model.runbook import outline
-from etcdscope.runbooks.connection import ClientIdentity
-from etcdscope.surfaces import brief, text
+from etcdscope.output.terminal import text
+from etcdscope.tools.check import text as brief
+from etcdscope.tools.check.command import Checked
 
 PKI = "/etc/kubernetes/pki/etcd"
 TLS = ClientIdentity(

@@ -11,8 +11,8 @@ from tests.simulation.run import agent_of
 from tests.simulation.scenario import parse
 from tests.surfaces.test_month import get
 
-from etcdscope.app.report_text import report_text
-from etcdscope.model.commands.report import ReportRequest
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.tools.report.request import ReportRequest
 
 pytestmark = pytest.mark.system
 HOUR = 3600

@@ -7,8 +7,10 @@ from tests.surfaces.states import LEADER_DOWN
 from tests.surfaces.test_view import WELL, presenter
 from tests.surfaces.watching import BEGAN, readings
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.stored_clusters import StoredCluster
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.mcp.text import check_lines
 from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.incident import Event, EventKind, Step
@@ -19,17 +21,16 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.kubernetes import BackupSnapshot
-from etcdscope.store.history import History
-from etcdscope.store.stored_clusters import StoredCluster
-from etcdscope.surfaces import brief, text
-from etcdscope.surfaces.document.markdown import markdown
-from etcdscope.surfaces.fleet_lines import check_line, fleet_text
-from etcdscope.surfaces.report.history import read_history, with_trends
-from etcdscope.surfaces.report.objects import report_object
-from etcdscope.surfaces.report.period import period_report
-from etcdscope.surfaces.tui import cluster, fleet
-from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
-from etcdscope.surfaces.web.exposition import exposition
+from etcdscope.output.document.markdown import markdown
+from etcdscope.output.terminal import text
+from etcdscope.output.terminal.fleet_lines import check_line, fleet_text
+from etcdscope.tools.check import text as brief
+from etcdscope.tools.report.history import read_history, with_trends
+from etcdscope.tools.report.objects import report_object
+from etcdscope.tools.report.period import period_report
+from etcdscope.ui.top import cluster, fleet
+from etcdscope.ui.top.timeline import ClusterSnapshot, Timeline
+from etcdscope.ui.web.exposition import exposition
 
 NOW = WELL.window.now
 SAVED_AT = NOW - 3 * 3600

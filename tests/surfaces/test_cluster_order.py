@@ -6,11 +6,11 @@ from importlib.resources import files
 import aiohttp
 from tests.surfaces.states import AT
 
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Level, Verdict
-from etcdscope.surfaces.symbols import WORST_FIRST
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.output.terminal.symbols import WORST_FIRST
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 
 def cluster(level: Level) -> ClusterHandle:
@@ -29,7 +29,7 @@ async def test_the_api_lists_a_known_trouble_before_an_unknown_state() -> None:
 
 
 def test_the_page_has_the_order_of_the_agent() -> None:
-    script = files("etcdscope.surfaces.web").joinpath("page/parts/sign.js").read_text()
+    script = files("etcdscope.ui.web").joinpath("page/parts/sign.js").read_text()
 
     (order,) = re.findall(r"WORST_FIRST = \[(.*)\]", script)
 

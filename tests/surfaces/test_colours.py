@@ -5,17 +5,17 @@ import re
 import pytest
 from tests.surfaces.watching import BEGAN, readings
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.incident import Level
 from etcdscope.model.public import contract, received
 from etcdscope.model.reading import Histogram, Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import WAL_FSYNC
-from etcdscope.surfaces.symbols import BARS
-from etcdscope.surfaces.text import check
-from etcdscope.surfaces.tui import charts, cluster, fleet, pages
-from etcdscope.surfaces.tui.timeline import Timeline
+from etcdscope.output.terminal.symbols import BARS
+from etcdscope.output.terminal.text import check
+from etcdscope.ui.top import charts, cluster, fleet, pages
+from etcdscope.ui.top.timeline import Timeline
 
 SECONDS = 20
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from etcdscope.surfaces.columns import columns
-from etcdscope.surfaces.lines import fold
+from etcdscope.output.terminal.columns import columns
+from etcdscope.output.terminal.lines import fold
 
 
 @pytest.mark.parametrize(

@@ -11,11 +11,11 @@ from tests.deadline import until
 from tests.surfaces.test_web import state
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.connections import UNAUTHORIZED_TIMEOUT_SECONDS, Connections
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.history import MAX_WAITING_REQUESTS
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.connections import UNAUTHORIZED_TIMEOUT_SECONDS, Connections
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.history import MAX_WAITING_REQUESTS
+from etcdscope.ui.web.server import serving
 
 
 class Greeter(asyncio.Protocol):

@@ -6,9 +6,9 @@ import pytest
 from rich.text import Text
 
 from etcdscope.model.text.printable import MAX_LINE_CHARS
-from etcdscope.surfaces import symbols
-from etcdscope.surfaces.console import Colour, open_console, print_lines, width_of
-from etcdscope.surfaces.lines import fold, line
+from etcdscope.output.terminal import symbols
+from etcdscope.output.terminal.console import Colour, open_console, print_lines, width_of
+from etcdscope.output.terminal.lines import fold, line
 
 LINE = Text.assemble(("✓ ", "bold green"), "m1 waits 412 ms · ♛ leader … ● ■ ▲ ◆ ★ ✚ ⬟ ▁█ − 水")
 

@@ -3,13 +3,13 @@
 import pytest
 from tests.disruptions import slow, stop
 
-from etcdscope.diagnose.disruption_cause import disruption_cause
+from etcdscope.core.diagnose.disruption_cause import disruption_cause
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
-from etcdscope.surfaces.report.availability import Availability
-from etcdscope.surfaces.report.costs import greatest_costs
-from etcdscope.surfaces.report.service_history import ServiceHistory
+from etcdscope.tools.report.availability import Availability
+from etcdscope.tools.report.costs import greatest_costs
+from etcdscope.tools.report.service_history import ServiceHistory
 
 OUTAGE = stop(100, 116)
 

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.app.replaying import Replayer
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.recording import open_recording
+from etcdscope.agent.views import course
+from etcdscope.agent.views.chart_data import draw_history
 from etcdscope.model.incident import Level, warnings_and_critical
 from etcdscope.model.signal import PROGRESS_MATCH, TABLE, Unit
-from etcdscope.store.history import History
-from etcdscope.store.recording import open_recording
-from etcdscope.surfaces.view import course
-from etcdscope.surfaces.view.chart_data import draw_history
-from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.tools.replay.recorded import Replayer
+from etcdscope.ui.web.handle import ClusterHandle
 
 RECORDINGS = Path(__file__).parents[1] / "recorded" / "incidents"
 IN_CI = {

@@ -9,19 +9,19 @@ from dataclasses import dataclass, field
 import pytest
 from tests.surfaces.states import AT, LEADER_DOWN, event, healthy, leader_killed
 
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces.view.cluster import ClusterPresenter
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.events import (
+from etcdscope.ui.web.events import (
     MAX_QUEUED_EVENTS,
     MAX_RING_EVENTS,
     Hub,
     Subscriber,
     stream,
 )
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.presenter import ClusterPresenter
 
 OPENED = event(EventKind.OPENED, AT, incident=LEADER_DOWN)
 CALM = State((), verdict=healthy(), window=Window(now=AT))

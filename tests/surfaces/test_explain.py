@@ -7,15 +7,15 @@ import pytest
 from tests.sources import recorded
 from tests.surfaces.conftest import Shows
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import errors, messages, metrics, signals, terms
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.grpc_codes import CODES, Code
 from etcdscope.model.signal import BY_METRIC, TABLE
-from etcdscope.reference import errors, messages, metrics, signals, terms
-from etcdscope.surfaces.explain import ManualPage, alike, explain, page
-from etcdscope.surfaces.explain.causes import index
-from etcdscope.surfaces.explain.lookups import everything
-from etcdscope.surfaces.explain.messages import message_page
+from etcdscope.tools.explain import ManualPage, alike, explain, page
+from etcdscope.tools.explain.causes import index
+from etcdscope.tools.explain.lookups import everything
+from etcdscope.tools.explain.messages import message_page
 
 CAUSES = {detector.id for detector in DETECTORS}
 _TYPE = re.compile(rb"^# TYPE (\S+) ", re.MULTILINE)

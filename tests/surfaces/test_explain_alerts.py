@@ -3,9 +3,9 @@
 import pytest
 from tests.reference.inventory import inventory
 
-from etcdscope.reference import alerts, errors
-from etcdscope.surfaces.explain import explain
-from etcdscope.surfaces.explain.alerts import alert_page
+from etcdscope.core.reference import alerts, errors
+from etcdscope.tools.explain import explain
+from etcdscope.tools.explain.alerts import alert_page
 
 # All names that etcd-mixin and OpenShift's etcd operator ever used.
 NAMES = (

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.reference import errors
-from etcdscope.reference.tables import files, parsed
-from etcdscope.surfaces.explain.errors import code_called, error_in, errors_with
+from etcdscope.core.reference import errors
+from etcdscope.core.reference.tables import files, parsed
+from etcdscope.tools.explain.errors import code_called, error_in, errors_with
 from etcdscope_lab import programs
 
 

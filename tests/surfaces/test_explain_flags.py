@@ -2,10 +2,10 @@
 
 import pytest
 
-from etcdscope.cli.diagnose.explain_input import ExplainArguments, parse_arguments
-from etcdscope.surfaces.explain import ManualPage, alike
-from etcdscope.surfaces.explain.answers import answer_text
-from etcdscope.surfaces.explain.flags import flag_page
+from etcdscope.cli.commands.explain_input import ExplainArguments, parse_arguments
+from etcdscope.tools.explain import ManualPage, alike
+from etcdscope.tools.explain.answers import answer_text
+from etcdscope.tools.explain.flags import flag_page
 
 
 def answer(text: str) -> ManualPage:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 SIZE, QUOTA = "etcd_mvcc_db_total_size_in_bytes", "etcd_server_quota_backend_bytes"
 

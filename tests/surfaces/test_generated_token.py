@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.surfaces.web.generated_token import GeneratedToken, find_token, generated_token
+from etcdscope.ui.web.generated_token import GeneratedToken, find_token, generated_token
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ import yaml
 from scripts.dashboards import FOLDER, written
 
 from etcdscope.cli import main
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.surfaces.grafana import BOARDS, board
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.tools.dashboard import BOARDS, board
 
 
 @pytest.mark.parametrize("name", BOARDS)

@@ -8,6 +8,8 @@ import jsonschema
 import pytest
 from markdown_it import MarkdownIt
 
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.persisted import MEMORY, NAME
 from etcdscope.cli import main
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Step
@@ -17,10 +19,8 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_BYTES, HAS_LEADER, LINEARIZABLE_OK, LOOP_LAG
 from etcdscope.model.source import SourceName
-from etcdscope.store.history import History
-from etcdscope.store.persisted import MEMORY, NAME
-from etcdscope.surfaces.report.availability import percent
-from etcdscope.surfaces.report.objects import schema
+from etcdscope.tools.report.availability import percent
+from etcdscope.tools.report.objects import schema
 
 T0 = 1_700_000_000
 PERIOD = (f"--since={T0}", f"--until={T0 + 1000}")

@@ -4,8 +4,12 @@ import pytest
 from tests.surfaces.states import AT, IDS, event, healthy
 from tests.surfaces.watching import BEGAN, MEMBERS, URLS, readings
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.agent.store.facts import made, plain
+from etcdscope.agent.views import chart_data, roles
+from etcdscope.agent.views.charts import BY_ID
+from etcdscope.agent.views.members import chips
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.cluster import Member, MemberList, Role
 from etcdscope.model.incident import EventKind
 from etcdscope.model.public import contract, received
@@ -13,13 +17,9 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import MEMBER_LIST, PERSISTED
 from etcdscope.model.source import SourceName
-from etcdscope.store.facts import made, plain
-from etcdscope.surfaces import table
-from etcdscope.surfaces.tui import charts as top_charts
-from etcdscope.surfaces.tui.timeline import ClusterSnapshot
-from etcdscope.surfaces.view import chart_data, roles
-from etcdscope.surfaces.view.charts import BY_ID
-from etcdscope.surfaces.view.members import chips
+from etcdscope.ui.top import charts as top_charts
+from etcdscope.ui.top import member_table as table
+from etcdscope.ui.top.timeline import ClusterSnapshot
 
 # Its id and its name both come first, which once moved the marks of all others.
 NEW = Member("0d", "m0", ("http://10.0.0.9:2380",), ("http://10.0.0.9:2379",))

@@ -5,19 +5,19 @@ from datetime import UTC
 import msgspec
 import pytest
 
+from etcdscope.agent.sinks.receivers.alertmanager import annotations
+from etcdscope.agent.sinks.wording import reasons
 from etcdscope.mcp.text import check_lines
 from etcdscope.model.finding import Alternative, Evidence, RuledOut, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Level, Step, Verdict
 from etcdscope.model.public.contract import CheckObject, check_object
 from etcdscope.model.records import replace
 from etcdscope.model.text.incident_body import Topic, incident_body
-from etcdscope.sinks.receivers.alertmanager import annotations
-from etcdscope.sinks.wording import reasons
-from etcdscope.surfaces import brief
-from etcdscope.surfaces.lines import fold
-from etcdscope.surfaces.replay.page import page
-from etcdscope.surfaces.replay.report import ClusterReport
-from etcdscope.surfaces.text import explanation
+from etcdscope.output.terminal.lines import fold
+from etcdscope.output.terminal.text import explanation
+from etcdscope.tools.check import text as brief
+from etcdscope.tools.replay.page import page
+from etcdscope.tools.replay.report import ClusterReport
 
 INCIDENT = Incident(
     id="member-frozen/c1/m1/20000",

@@ -11,23 +11,23 @@ from bench.availability.history import served, write_record, write_samples, writ
 from bench.availability.story import DAY, HOUR, KEY, Fault, Story, Upgrade
 from tests.deadline import until
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.app.report_text import report_text
-from etcdscope.diagnose.step import State
+from etcdscope.agent.store import causes, ledger, samples, setups
+from etcdscope.agent.store.database import FILE, open_for_reading, open_for_writing
+from etcdscope.agent.store.estimates import outages
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.settings import StoreSettings
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.calendar_month import CalendarMonth
-from etcdscope.model.commands.report import ReportRequest
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER
-from etcdscope.store import causes, ledger, samples, setups
-from etcdscope.store.database import FILE, open_for_reading, open_for_writing
-from etcdscope.store.estimates import outages
-from etcdscope.store.history import History
-from etcdscope.store.settings import StoreSettings
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.report.availability import percent
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.tools.report.availability import percent
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.tools.report.request import ReportRequest
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 TARGET = 0.9995
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from scripts import api_page
 
-from etcdscope.surfaces.web.api import Api
-from etcdscope.surfaces.web.events import Hub
-from etcdscope.surfaces.web.openapi import document
+from etcdscope.ui.web.api import Api
+from etcdscope.ui.web.events import Hub
+from etcdscope.ui.web.openapi import document
 
 FILE = Path(__file__).parents[2] / "schemas" / "openapi.json"
 

@@ -11,7 +11,7 @@ from threading import Event, Thread
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.surfaces.outlet import BACKLOG, Outlet
+from etcdscope.runtime.outlet import BACKLOG, Outlet
 
 pytestmark = pytest.mark.system
 

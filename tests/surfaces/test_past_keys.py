@@ -7,8 +7,10 @@ from tests.detect.windows import window
 from tests.surfaces.registry.states import cell
 from tests.surfaces.watching import BEGAN, URLS
 
-from etcdscope.diagnose.step import State
-from etcdscope.model.commands.changes import (
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.history import History
+from etcdscope.core.diagnose.step import State
+from etcdscope.model.changes.summary import (
     WRITERS_ENDPOINT,
     ChangeQuery,
     ChangeRow,
@@ -22,10 +24,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import CHANGES, COMPACT_REVISION, REGISTRY, REVISION
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory, KeyspaceCount
-from etcdscope.store.archive import Archive
-from etcdscope.store.history import History
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.past_keys import NothingRecorded, changes_at, counts_at
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.past_keys import NothingRecorded, changes_at, counts_at
 
 # The revision is 1000 at the start, and grows by one each second.
 SURGE = ChangeSummary(

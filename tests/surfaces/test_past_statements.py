@@ -11,14 +11,14 @@ from tests.frozen_leader import served
 from tests.restarted_agent import OUTAGE, RESTARTED, STOPPED, simulate
 from tests.virtual_time import T0
 
-from etcdscope.app.report_text import report_text
-from etcdscope.model.commands.report import ReportRequest
+from etcdscope.agent.store import disruptions
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.database import FILE, open_for_writing
 from etcdscope.model.disruption import ServiceRecord
-from etcdscope.store import disruptions
-from etcdscope.store.archive import Archive
-from etcdscope.store.database import FILE, open_for_writing
-from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.tools.report.request import ReportRequest
+from etcdscope.ui.web.handle import ONLY, ClusterHandle
+from etcdscope.ui.web.server import serving
 
 pytestmark = pytest.mark.system
 

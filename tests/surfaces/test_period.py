@@ -13,11 +13,11 @@ from tests.store.test_summaries import run_agent
 from tests.store.weeks import DAY
 from tests.test_mcp import call, in_process
 
-from etcdscope.app.report_text import report_text
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.mcp.asked_period import asked_period
-from etcdscope.model.commands.report import ReportRequest
-from etcdscope.surfaces.report.objects import schema
+from etcdscope.tools.report.objects import schema
+from etcdscope.tools.report.rendering import report_text
+from etcdscope.tools.report.request import ReportRequest
 
 pytestmark = pytest.mark.system
 

@@ -7,6 +7,15 @@ from tests.store.weeks import write_history
 from tests.surfaces.states import event, healthy, incident
 from tests.surfaces.watching import BEGAN, NAMES, watched
 
+from etcdscope.agent.store import ledger
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.database import FILE, open_for_writing
+from etcdscope.agent.store.estimates.members import by_verdicts
+from etcdscope.agent.views import chart_data
+from etcdscope.agent.views.cause_chart import cause_chart, listed_charts
+from etcdscope.agent.views.chart_data import TimeSpan
+from etcdscope.agent.views.service import Period, service_of, service_sentences
+from etcdscope.agent.views.timeline import moments
 from etcdscope.model.disruption import ServiceRecord
 from etcdscope.model.finding import CLUSTER, Evidence, Severity
 from etcdscope.model.incident import EventKind, Level
@@ -15,15 +24,6 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_BYTES
 from etcdscope.model.source import SourceName
 from etcdscope.model.vitals import VitalSign
-from etcdscope.store import ledger
-from etcdscope.store.archive import Archive
-from etcdscope.store.database import FILE, open_for_writing
-from etcdscope.store.estimates.members import by_verdicts
-from etcdscope.surfaces.view import chart_data
-from etcdscope.surfaces.view.cause_chart import cause_chart, listed_charts
-from etcdscope.surfaces.view.chart_data import TimeSpan
-from etcdscope.surfaces.view.service import Period, service_of, service_sentences
-from etcdscope.surfaces.view.timeline import moments
 
 WELL, _ = watched(30)
 M1 = next(member for member, name in NAMES.items() if name == "m1")

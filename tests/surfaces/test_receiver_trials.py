@@ -14,15 +14,15 @@ from tests.sinks.receivers.test_on_call import to_pagerduty
 from tests.sinks.services import pagerduty
 from tests.sinks.test_paging import emptied
 
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.heartbeat import HeartbeatOptions
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
 from etcdscope.cli import main
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.heartbeat import HeartbeatOptions
-from etcdscope.sinks.receivers.slack import SlackOptions
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.server import serving
 
 WRITER = {"Authorization": "Bearer write"}
 

@@ -6,12 +6,12 @@ import pytest
 from tests.store.test_summaries import run_agent
 from tests.store.weeks import DAY, MIB, past, write_history
 
-from etcdscope.store.archive import Archive
-from etcdscope.store.stored_clusters import StoredCluster
-from etcdscope.surfaces.document.markdown import markdown
-from etcdscope.surfaces.report.history import read_history, with_trends
-from etcdscope.surfaces.report.objects import report_object
-from etcdscope.surfaces.report.period import period_report
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.stored_clusters import StoredCluster
+from etcdscope.output.document.markdown import markdown
+from etcdscope.tools.report.history import read_history, with_trends
+from etcdscope.tools.report.objects import report_object
+from etcdscope.tools.report.period import period_report
 
 END = 1_798_804_800  # 2027-01-01 12:00 UTC
 CLUSTER = StoredCluster("prod", ("c",), {"a1": "m1"})

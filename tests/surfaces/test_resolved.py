@@ -9,8 +9,12 @@ import aiohttp
 import pytest
 from tests.surfaces.states import event, healthy, incident
 
+from etcdscope.agent.store.history import History
+from etcdscope.agent.store.persisted import MEMORY
+from etcdscope.agent.views import chart_data, ending
+from etcdscope.agent.views.course import read_course
 from etcdscope.cli import main
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.finding import Evidence, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
 from etcdscope.model.persisted import KnownMember, PersistedState
@@ -20,12 +24,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import COMPACT_REVISION, DB_BYTES, KEYS, PROCESS_START
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.store.history import History
-from etcdscope.store.persisted import MEMORY
-from etcdscope.surfaces.view import chart_data, ending
-from etcdscope.surfaces.view.course import read_course
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 T0 = 1_700_000_000
 MEMBERS = PersistedState("c1", "c1", (), (KnownMember("a1", "m1"),))

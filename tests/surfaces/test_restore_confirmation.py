@@ -1,7 +1,7 @@
 """What `backup confirm` concludes."""
 
-from etcdscope.model.commands.restore import RestoreCheck
-from etcdscope.surfaces.restore import confirmation_lines
+from etcdscope.tools.backup.restoring.results import RestoreCheck
+from etcdscope.tools.backup.restoring.text import confirmation_lines
 
 
 def test_a_confirmed_restore_claims_nothing_about_controllers_and_kubelets():

@@ -12,16 +12,16 @@ from tests.surfaces.federation.test_server import CALM
 from tests.surfaces.states import AT
 
 from etcdscope import __version__
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.surfaces.federation import agent as federation_agent
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.tui import attached
-from etcdscope.surfaces.view.cluster import ClusterPresenter
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.shapes import ClustersObject
-from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.server import serving
+from etcdscope.agent.views.shapes import ClustersObject
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.ui.federation import agent as federation_agent
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.top import attached
+from etcdscope.ui.web.answers import Refusal
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.presenter import ClusterPresenter
+from etcdscope.ui.web.server import serving
 
 PROD = ClusterHandle("prod", lambda: CALM, name="prod")
 ADVICE = "pgrade agents and commands together"

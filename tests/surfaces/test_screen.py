@@ -10,8 +10,8 @@ from rich.console import Console
 from tests.surfaces import states
 from tests.surfaces.conftest import Shows
 
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import EventKind, Incident, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_STATE, STATUS_SECONDS

@@ -6,8 +6,8 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families
 from tests.disruptions import gap, stop
 
 from etcdscope.model.disruption import KUBERNETES_API, ServiceRecord
-from etcdscope.surfaces.report.counters import ServiceCounters
-from etcdscope.surfaces.web.exposition import exposition
+from etcdscope.tools.report.counters import ServiceCounters
+from etcdscope.ui.web.exposition import exposition
 
 
 def state(until, *disruptions):

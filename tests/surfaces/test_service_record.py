@@ -3,10 +3,10 @@
 import pytest
 from tests.disruptions import errors, gap, slow, stop
 
+from etcdscope.agent.views.service import service_of
 from etcdscope.model.disruption import KUBERNETES_API, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER, Subject
-from etcdscope.surfaces.report.availability import ServiceState, availability_in
-from etcdscope.surfaces.view.service import service_of
+from etcdscope.tools.report.availability import ServiceState, availability_in
 
 M1, M2 = Subject.member("a1"), Subject.member("a2")
 NOSPACE = stop(20, 50, requests=Requests.WRITES, witness=Witness.ALARM, reason="NOSPACE")

@@ -6,14 +6,14 @@ import aiohttp
 import pytest
 from tests.sinks.fakes import AT, FakeClock
 
-from etcdscope.app.agent_address import AgentAddress
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.tracking import ClusterLabels
+from etcdscope.agent.wiring.agent_address import AgentAddress
 from etcdscope.model.public.reshaping import moment
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.server import serving
 
 NEW = {"matchers": ["cluster=prod"], "seconds": 60, "comment": "work"}
 WRITER = {"Authorization": "Bearer write"}

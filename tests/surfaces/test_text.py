@@ -12,8 +12,8 @@ from tests.surfaces.conftest import Shows
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict
 from etcdscope.model.records import replace
-from etcdscope.surfaces.headline import headline
-from etcdscope.surfaces.text import EventPrinter, about_incident, check
+from etcdscope.output.terminal.text import EventPrinter, about_incident, check
+from etcdscope.ui.top.headline import headline
 
 CASES: dict[str, tuple[Verdict, tuple[Incident, ...], tuple[BlindSpot, ...], tuple[str, ...]]] = {
     "healthy": (states.healthy(), (), (), ()),

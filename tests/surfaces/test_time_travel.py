@@ -11,8 +11,14 @@ import pytest
 from tests.surfaces.states import LEADER_DOWN
 from tests.surfaces.watching import BEGAN, LEADS, readings
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.agent.monitoring.own_lag import with_ranges
+from etcdscope.agent.store.archive import Archive
+from etcdscope.agent.store.history import History
+from etcdscope.agent.views import chart_data, roles, story, time_travel
+from etcdscope.agent.views.charts import BY_ID
+from etcdscope.agent.views.traffic import traffic
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Evaluation
@@ -22,14 +28,8 @@ from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import LogEvent
-from etcdscope.monitoring.own_lag import with_ranges
-from etcdscope.store.archive import Archive
-from etcdscope.store.history import History
-from etcdscope.surfaces.view import chart_data, roles, story, time_travel
-from etcdscope.surfaces.view.charts import BY_ID
-from etcdscope.surfaces.view.cluster import ClusterPresenter
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.traffic import traffic
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.presenter import ClusterPresenter
 
 CLUSTER = "cdf8"
 SECONDS = 130

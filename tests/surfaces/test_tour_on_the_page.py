@@ -2,7 +2,7 @@
 
 import json
 
-from etcdscope.surfaces.web.events import Hub, Subscriber
+from etcdscope.ui.web.events import Hub, Subscriber
 
 
 def captions(listener: Subscriber) -> list[dict[str, object]]:

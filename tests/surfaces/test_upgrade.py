@@ -8,12 +8,12 @@ from tests.diagnose.upgrade.facts import READY, running, started, stored
 from tests.surfaces import states
 from tests.surfaces.conftest import Shows
 
-from etcdscope.app.upgrading import with_deployment
-from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
-from etcdscope.model.commands.upgrade import UpgradeFacts
 from etcdscope.model.records import replace
 from etcdscope.model.values.start import V2Data
-from etcdscope.surfaces.upgrade import objects, schema, text
+from etcdscope.tools.upgrade.checks.judge import evaluate_upgrade
+from etcdscope.tools.upgrade.command import with_deployment
+from etcdscope.tools.upgrade.results import UpgradeFacts
+from etcdscope.tools.upgrade.text import objects, schema, text
 
 CASES: dict[str, UpgradeFacts] = {
     "ready": READY,

@@ -19,10 +19,14 @@ from tests.surfaces.states import (
 )
 from tests.surfaces.watching import BEGAN, LEADS, NAMES, readings, status, watched
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.step import State, step
-from etcdscope.diagnose.verdict import verdict as verdict_of
+from etcdscope.agent.store.series import Run
+from etcdscope.agent.views import chart_data, charts, roles, story, timeline
+from etcdscope.agent.views.members import links, members
+from etcdscope.agent.views.shapes import LimitObject, TrafficObject
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.core.diagnose.verdict import verdict as verdict_of
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import EventKind, Incident, Level, Verdict
 from etcdscope.model.reading import Observation
@@ -30,14 +34,10 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED, RAFT_LEAD, TABLE, WATCHERS
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.bench import BenchRecord
-from etcdscope.store.series import Run
-from etcdscope.surfaces import table
-from etcdscope.surfaces.members import rows as check_rows
-from etcdscope.surfaces.view import chart_data, charts, roles, story, timeline
-from etcdscope.surfaces.view.cluster import SLOTS, ClusterPresenter
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.view.members import links, members
-from etcdscope.surfaces.view.shapes import LimitObject, TrafficObject
+from etcdscope.output.terminal.members import rows as check_rows
+from etcdscope.ui.top import member_table as table
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.presenter import SLOTS, ClusterPresenter
 
 WELL, _ = watched(30)
 

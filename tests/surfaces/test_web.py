@@ -19,8 +19,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.surfaces.states import AT, IDS, healthy, names
 from yarl import URL
 
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Incident, Level, Verdict
 from etcdscope.model.reading import Observation, Reading
@@ -30,12 +30,12 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.vitals import VitalSign
-from etcdscope.surfaces.federation.metrics import merged
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web import assets
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.exposition import exposition
-from etcdscope.surfaces.web.server import MAX_BODY_BYTES, STALE_SECONDS, ListenError, serving
+from etcdscope.ui.federation.metrics import merged
+from etcdscope.ui.web import assets
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.exposition import exposition
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import MAX_BODY_BYTES, STALE_SECONDS, ListenError, serving
 from etcdscope_lab.programs import find
 
 TOKEN = "kein-wört-davon"

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State, step
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Event
 from etcdscope.model.reading import Histogram, Observation, Reading

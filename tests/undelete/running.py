@@ -7,14 +7,14 @@ import jsonschema
 from tests.deadline import HANG_S
 from tests.e2e.commands import run
 
-from etcdscope.app import undeleting
-from etcdscope.app.settings import Settings
-from etcdscope.cli.operate.undelete_dialog import KeyListDialog
-from etcdscope.etcd.mvcc import prefix_end
-from etcdscope.etcd.settings import Access
-from etcdscope.model.commands.key_selection import KeySelection
-from etcdscope.model.commands.undelete import UndeleteRequest
-from etcdscope.surfaces.undelete import schema
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.cli.commands.undelete_dialog import KeyListDialog
+from etcdscope.clients.etcd.mvcc import prefix_end
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.model.changes.selection import KeySelection
+from etcdscope.tools.undelete import command as undeleting
+from etcdscope.tools.undelete.results import UndeleteRequest
+from etcdscope.tools.undelete.text import schema
 from etcdscope_lab.access import caller_of, flags_of, security_of
 
 SECRET = "hunter2-do-not-print"

@@ -4,11 +4,11 @@ import random
 
 import pytest
 
-from etcdscope.sources.registry.bursts import find_bursts, last_large
-from etcdscope.sources.registry.deletion_history import DeletionCollector
-from etcdscope.sources.registry.object_marks import WriteMarks
-from etcdscope.undelete.accident import Accident
-from etcdscope.undelete.next_steps import _covering, command_line
+from etcdscope.agent.sources.registry.bursts import find_bursts, last_large
+from etcdscope.agent.sources.registry.deletion_history import DeletionCollector
+from etcdscope.agent.sources.registry.object_marks import WriteMarks
+from etcdscope.tools.undelete.accident import Accident
+from etcdscope.tools.undelete.next_steps import _covering, command_line
 
 
 def history(story):

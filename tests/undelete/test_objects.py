@@ -9,23 +9,23 @@ import pytest
 import yaml
 from tests.undelete.running import SECRET
 
+from etcdscope.agent.sources.registry.object_marks import marks_of
+from etcdscope.agent.sources.registry.selection import selects
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.commands.key_selection import KeySelection
-from etcdscope.model.commands.undelete import KeyState
+from etcdscope.model.changes.selection import KeySelection
 from etcdscope.model.records import replace
-from etcdscope.sources.registry.object_marks import marks_of
-from etcdscope.sources.registry.selection import selects
-from etcdscope.undelete.errors import KeyRejectedError
-from etcdscope.undelete.kubernetes.comparison import differences
-from etcdscope.undelete.kubernetes.edits import make_new
-from etcdscope.undelete.kubernetes.encryption import decrypt, load_keys
-from etcdscope.undelete.kubernetes.old_objects import OldObjects
-from etcdscope.undelete.kubernetes.planner import ObjectPlanner
-from etcdscope.undelete.kubernetes.rejections import rejection_of
-from etcdscope.undelete.kubernetes.stored import parse_object
-from etcdscope.undelete.kubernetes.versions import ServedVersions
-from etcdscope.undelete.old_keys import OldKey, OldKeys, is_object
-from etcdscope.undelete.target import Ledger
+from etcdscope.tools.undelete.errors import KeyRejectedError
+from etcdscope.tools.undelete.kubernetes.comparison import differences
+from etcdscope.tools.undelete.kubernetes.edits import make_new
+from etcdscope.tools.undelete.kubernetes.encryption import decrypt, load_keys
+from etcdscope.tools.undelete.kubernetes.old_objects import OldObjects
+from etcdscope.tools.undelete.kubernetes.planner import ObjectPlanner
+from etcdscope.tools.undelete.kubernetes.rejections import rejection_of
+from etcdscope.tools.undelete.kubernetes.stored import parse_object
+from etcdscope.tools.undelete.kubernetes.versions import ServedVersions
+from etcdscope.tools.undelete.old_keys import OldKey, OldKeys, is_object
+from etcdscope.tools.undelete.results import KeyState
+from etcdscope.tools.undelete.target import Ledger
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "undelete"
 CONFIGURATION = RECORDED / "encryption.yaml"

@@ -28,13 +28,13 @@ from tests.undelete.running import (
     undelete_with_hooks,
 )
 
-from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.mvcc import prefix_end
-from etcdscope.operations import member_probe, observer
-from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS
-from etcdscope.undelete.errors import UndeleteError
-from etcdscope.undelete.old_keys import KeyFilter
-from etcdscope.undelete.snapshot import read_snapshot
+from etcdscope.agent.sources.registry.reader.member import FIRST_PAGE_KEYS
+from etcdscope.clients.etcd.bolt.file import BoltFile
+from etcdscope.clients.etcd.mvcc import prefix_end
+from etcdscope.tools.operations import member_probe, observer
+from etcdscope.tools.undelete.errors import UndeleteError
+from etcdscope.tools.undelete.old_keys import KeyFilter
+from etcdscope.tools.undelete.snapshot import read_snapshot
 from etcdscope_lab.access import caller_of, flags_of, security_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find

@@ -29,7 +29,7 @@ from tests.undelete.running import (
 )
 from tests.undelete.specimens import SPECIMENS, content, create_specimens, stored_kinds
 
-from etcdscope.sources.registry.selection import means_resource
+from etcdscope.agent.sources.registry.selection import means_resource
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find

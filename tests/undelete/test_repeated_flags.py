@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.cli.operate.undelete import _flag_words
+from etcdscope.cli.commands.undelete import _flag_words
 
 
 @pytest.mark.parametrize("password", ["hunter2", "hunter2,hunter2", "hunter2@hunter2"])

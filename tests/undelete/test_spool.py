@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from etcdscope.undelete.spool import MEMORY_BYTES, ValueSpool
+from etcdscope.tools.undelete.spool import MEMORY_BYTES, ValueSpool
 
 
 def test_values_that_overflow_to_disk_are_encrypted_there():

@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from etcdscope.app.watching import open_engine
+from etcdscope.agent.store.recording import Recorder
+from etcdscope.agent.wiring.watching import open_engine
 from etcdscope.cli import main
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation
-from etcdscope.store.recording import Recorder
 
 
 def run(recorder: Recorder) -> None:
@@ -28,7 +28,7 @@ def run(recorder: Recorder) -> None:
 
         return open_engine(settings, clock, record, **options)
 
-    with patch("etcdscope.app.checking.open_engine", open_recorded):
+    with patch("etcdscope.tools.check.command.open_engine", open_recorded):
         sys.exit(main())
 
 

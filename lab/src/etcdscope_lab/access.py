@@ -1,9 +1,9 @@
 """How a command or a client of etcdscope connects to a lab."""
 
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
-from etcdscope.etcd.settings import Security
-from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.clients.etcd.caller import Caller
+from etcdscope.clients.etcd.channel import MAX_RESPONSE_BYTES
+from etcdscope.clients.etcd.settings import Security
+from etcdscope.clients.net.endpoint import parse_endpoint
 from etcdscope_lab.cluster import Lab
 
 

@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from etcdscope.agent.monitoring.fleet import Publish
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import serve
-from etcdscope.app.settings import Settings
-from etcdscope.diagnose.step import State
-from etcdscope.etcd.settings import Access
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Event, Level
-from etcdscope.monitoring.fleet import Publish
-from etcdscope.surfaces.web.server import Served
+from etcdscope.ui.web.server import Served
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.runaway import rewrite_configmaps
 from etcdscope_lab.spec import LabError

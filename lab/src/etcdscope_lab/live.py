@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager, suppress
 from rich.console import Console, Group
 from rich.live import Live
 
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Event, EventKind, Incident
-from etcdscope.surfaces.console import log_held
+from etcdscope.output.terminal.console import log_held
 from etcdscope_lab.screen import Caption, Shown, screen
 
 FRAME = 0.25

@@ -9,16 +9,16 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Incident, Verdict
 from etcdscope.model.signal import RAFT_STATE, STATUS_SECONDS, Signal
 from etcdscope.model.text.formatting import clock, duration
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces import table
-from etcdscope.surfaces.headline import cut, heading, headline, incident_row, rule
-from etcdscope.surfaces.lines import fold, line
-from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest
-from etcdscope.surfaces.symbols import DIM, marks
+from etcdscope.output.terminal.lines import fold, line
+from etcdscope.output.terminal.symbols import DIM, marks
+from etcdscope.ui.top import member_table as table
+from etcdscope.ui.top.headline import cut, heading, headline, incident_row, rule
+from etcdscope.ui.top.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest
 
 LAST = 60.0  # seconds of the little charts
 # A healthy member's answers fill the chart to this; below it differences are of no interest.

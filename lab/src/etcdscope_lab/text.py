@@ -8,9 +8,9 @@ from rich.text import Text
 
 from etcdscope.model.incident import Level
 from etcdscope.model.text.formatting import clock, duration, host
-from etcdscope.surfaces.columns import Cell, columns
-from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
-from etcdscope.surfaces.symbols import CROWN, DIM, LEVELS, MARKS, Sign
+from etcdscope.output.terminal.columns import Cell, columns
+from etcdscope.output.terminal.lines import EMPTY, WrappedLine, fold, line
+from etcdscope.output.terminal.symbols import CROWN, DIM, LEVELS, MARKS, Sign
 from etcdscope_lab.injection import FaultKind
 from etcdscope_lab.status import FaultStatus, LabMemberStatus, LabStatus, LoadStatus
 

@@ -7,9 +7,9 @@ from rich.text import Text
 
 from etcdscope.model.incident import Level
 from etcdscope.model.text.formatting import clock, duration
-from etcdscope.surfaces.columns import Cell, columns
-from etcdscope.surfaces.lines import fold, line
-from etcdscope.surfaces.symbols import DIM, LEVELS, OK
+from etcdscope.output.terminal.columns import Cell, columns
+from etcdscope.output.terminal.lines import fold, line
+from etcdscope.output.terminal.symbols import DIM, LEVELS, OK
 from etcdscope_lab.tour import StopResult
 
 # A cause that is named later than this after the detection has its own time in the table.

@@ -9,9 +9,9 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import count, pairwise
 
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.mvcc import prefix_end
+from etcdscope.clients.etcd.caller import Caller
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.mvcc import prefix_end
 from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab
 

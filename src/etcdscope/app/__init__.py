@@ -1,4 +1,1 @@
-"""The composition root: settings become parts, and the parts run in one TaskGroup.
-
-To see how an agent is put together, read ``live.py``; it names the others in their order.
-"""
+"""The running agent: assembles its clusters, history and web server, and reloads them."""

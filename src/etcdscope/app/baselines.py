@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager
 from math import inf
 from typing import Final
 
+from etcdscope.agent.monitoring.engine import Deliver
+from etcdscope.agent.monitoring.fleet import EngineFactory, RunningEngine, bugs_logged
+from etcdscope.agent.sources.baseline import BaselineSource
 from etcdscope.model.incident import Event
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Clock, Evaluation
 from etcdscope.model.timeseries.hourly import HOUR_SECONDS
-from etcdscope.monitoring.engine import Deliver
-from etcdscope.monitoring.fleet import EngineFactory, RunningEngine, bugs_logged
-from etcdscope.sources.baseline import BaselineSource
 
 RETRY_SECONDS: Final = 600.0
 

@@ -5,23 +5,27 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from etcdscope.app.access import EtcdRoute
-from etcdscope.app.overrides import override_settings, readable_overrides
+from etcdscope.agent.monitoring.fleet import (
+    REPORT_INTERVAL_SECONDS,
+    ClusterWatcher,
+    wait_for_idle_loop,
+)
+from etcdscope.agent.sources.prometheus.naming import fingerprints
+from etcdscope.agent.store.locations import EtcdLocations
+from etcdscope.agent.wiring.access import EtcdRoute
+from etcdscope.agent.wiring.overrides import override_settings, readable_overrides
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.scraped_settings import settings_of
-from etcdscope.app.settings import Settings
 from etcdscope.app.storage import resume
 from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import warnings_and_critical
-from etcdscope.monitoring.fleet import REPORT_INTERVAL_SECONDS, ClusterWatcher, wait_for_idle_loop
-from etcdscope.sources.prometheus.naming import fingerprints
-from etcdscope.store.locations import EtcdLocations
 
 if TYPE_CHECKING:
+    from etcdscope.agent.sources.logs.opened import Logs
+    from etcdscope.agent.sources.prometheus.clusters import ScrapedCluster
+    from etcdscope.agent.sources.prometheus.roster import ClusterRoster
     from etcdscope.app.web import ClusterPages
-    from etcdscope.sources.logs.opened import Logs
-    from etcdscope.sources.prometheus.clusters import ScrapedCluster
-    from etcdscope.sources.prometheus.roster import ClusterRoster
 
 
 @dataclass(slots=True)
@@ -161,7 +165,7 @@ class ClusterSet:
 
     def _build(self, settings: Settings) -> _Monitored:
         if settings.scraped and settings.scraped.targets and self._factory.shared.history:
-            from etcdscope.store.scraped_names import remember
+            from etcdscope.agent.store.scraped_names import remember
 
             remember(self._factory.shared.history, settings.name, fingerprints(settings.scraped))
         return _Monitored(settings, *self._factory.build(settings))

@@ -14,10 +14,10 @@ from typing import Final
 
 from msgspec import Struct
 
+from etcdscope.agent.store.database import FILE as HISTORY_FILE
 from etcdscope.inputs.errors import NoHomeError, SettingsError, reason_of
 from etcdscope.inputs.paths import expand_path, state_directory, unit_state_directory
 from etcdscope.model.text.formatting import join_with_and
-from etcdscope.store.database import FILE as HISTORY_FILE
 
 DEFAULT_PORT: Final = "2390"
 # The StateDirectory of the systemd unit, which root can read too.

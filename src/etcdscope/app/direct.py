@@ -5,22 +5,22 @@ from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Final
 
-from etcdscope.app.checking import check
-from etcdscope.app.settings import Settings
-from etcdscope.app.watching import open_engine
-from etcdscope.detect.families.agent.unseen import cluster_unobserved
-from etcdscope.diagnose.step import State
+from etcdscope.agent.monitoring.engine import Deliver
+from etcdscope.agent.monitoring.fleet import RunningEngine
+from etcdscope.agent.monitoring.process_budget import ProcessBudget
+from etcdscope.agent.monitoring.scraped import ScrapedEngine
+from etcdscope.agent.sources.prometheus.live import Poller
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.agent.wiring.watching import open_engine
+from etcdscope.core.detect.families.agent.unseen import cluster_unobserved
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling.profile import SINGLE, Profile
+from etcdscope.core.scheduling.state import ClusterSchedule
 from etcdscope.model.incident import warnings_and_critical
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import LoopClock
 from etcdscope.model.reading import Observation
-from etcdscope.monitoring.engine import Deliver
-from etcdscope.monitoring.fleet import RunningEngine
-from etcdscope.monitoring.scraped import ScrapedEngine
-from etcdscope.scheduling.process_budget import ProcessBudget
-from etcdscope.scheduling.profile import SINGLE, Profile
-from etcdscope.scheduling.state import ClusterSchedule
-from etcdscope.sources.prometheus.live import Poller
+from etcdscope.tools.check.command import check
 
 log = logging.getLogger(__name__)
 

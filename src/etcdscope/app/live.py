@@ -7,9 +7,14 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from etcdscope.agent.monitoring.fleet import (
+    Publish,
+    PublishFactory,
+    SharedParts,
+)
+from etcdscope.agent.wiring.settings import Assignment, Settings
 from etcdscope.app.cluster_set import ClusterSet
 from etcdscope.app.scraped import open_client_for_the_past, open_poller
-from etcdscope.app.settings import Assignment, Settings
 from etcdscope.app.storage import (
     make_exporter,
     make_outbox,
@@ -22,21 +27,16 @@ from etcdscope.app.storage import (
 from etcdscope.app.system_time import on_system_time
 from etcdscope.app.watcher_factory import Troubled, WatcherFactory
 from etcdscope.app.web import Ready, serve_http, show_agents
-from etcdscope.diagnose.step import State
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import Event
 from etcdscope.model.records import replace
-from etcdscope.monitoring.fleet import (
-    Publish,
-    PublishFactory,
-    SharedParts,
-)
 from etcdscope.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
+    from etcdscope.agent.sinks.outbox import Outbox
+    from etcdscope.agent.sinks.relay import Relay
+    from etcdscope.agent.store.recording import Recorder
     from etcdscope.app.reloading import ConfigReloader
-    from etcdscope.sinks.outbox import Outbox
-    from etcdscope.sinks.relay import Relay
-    from etcdscope.store.recording import Recorder
 
 
 async def watch(

@@ -7,25 +7,25 @@ from contextlib import AsyncExitStack, suppress
 from itertools import chain, islice
 from typing import Final
 
-from etcdscope.app.changes import member_callers, sampled_revisions
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.commands.changes import MAX_REVISIONS_BACK, ChangeQuery, ChangeSummary
+from etcdscope.agent.sources.registry.changes.cluster import CONTEXT_REVISIONS
+from etcdscope.agent.sources.registry.changes.members import member_to_read
+from etcdscope.agent.sources.registry.changes.summarizer import ChangeSummarizer
+from etcdscope.agent.sources.registry.changes.times import RevisionTimes
+from etcdscope.agent.sources.registry.reader.history import HistoryTail
+from etcdscope.agent.sources.registry.reader.member import COMPACTED, MemberReader
+from etcdscope.agent.sources.registry.reader.pace import IN_AGENT
+from etcdscope.agent.sources.registry.reader.snapshot import NoSnapshotError, snapshot_of
+from etcdscope.agent.store.reader import HistoryReader
+from etcdscope.agent.wiring.changes import member_callers, sampled_revisions
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.model.changes.summary import MAX_REVISIONS_BACK, ChangeQuery, ChangeSummary
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
 from etcdscope.model.timeseries.window import Window
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sources.registry.changes.cluster import CONTEXT_REVISIONS
-from etcdscope.sources.registry.changes.members import member_to_read
-from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
-from etcdscope.sources.registry.changes.times import RevisionTimes
-from etcdscope.sources.registry.reader.history import HistoryTail
-from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
-from etcdscope.sources.registry.reader.pace import IN_AGENT
-from etcdscope.sources.registry.reader.snapshot import NoSnapshotError, snapshot_of
-from etcdscope.store.reader import HistoryReader
 
 _LIMITS: Final = replace(IN_AGENT, rate=50e6)
 _MAX_CHANGES: Final = 120_000

@@ -7,14 +7,14 @@ from urllib.parse import urlencode
 from msgspec.structs import asdict
 
 from etcdscope import __version__
-from etcdscope.app.agent_address import AgentAddress
+from etcdscope.agent.sinks.pair.partner import PartnerError
+from etcdscope.agent.sinks.pair.status import PairCursor, PairStatus
+from etcdscope.agent.wiring.agent_address import AgentAddress
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_port, split_url
-from etcdscope.sinks.pair.partner import PartnerError
-from etcdscope.sinks.pair.status import PairCursor, PairStatus
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.pair import OTHER_VERSION
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.web.answers import Refusal
+from etcdscope.ui.web.pair import OTHER_VERSION
 
 
 class HttpPartner:

@@ -9,11 +9,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, Protocol
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_text
 from etcdscope.runtime.threads import Lane, in_thread
-from etcdscope.surfaces.web.control import ReloadStatus, UseTokens
+from etcdscope.ui.web.control import ReloadStatus, UseTokens
 
 log = logging.getLogger(__name__)
 

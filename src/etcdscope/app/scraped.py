@@ -6,30 +6,30 @@ from functools import partial
 from time import time
 from typing import TYPE_CHECKING
 
-from etcdscope.app.checking import Checked, not_checked
-from etcdscope.app.initial_state import initial_state
-from etcdscope.app.settings import PrometheusSettings, Settings
-from etcdscope.diagnose.step import State, step
-from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.protocols import Clock
-from etcdscope.monitoring.scraped import ScrapedJudge, read_neighbours
-from etcdscope.prometheus.client import PrometheusClient
-from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.sources.baseline import BaselineSource
-from etcdscope.sources.prometheus.alerts import alerts_for_cluster, fetch_fired_alerts
-from etcdscope.sources.prometheus.clusters import (
+from etcdscope.agent.monitoring.scraped import ScrapedJudge, read_neighbours
+from etcdscope.agent.sources.baseline import BaselineSource
+from etcdscope.agent.sources.prometheus.alerts import alerts_for_cluster, fetch_fired_alerts
+from etcdscope.agent.sources.prometheus.clusters import (
     describe_grouping,
     why_never_scraped,
 )
-from etcdscope.sources.prometheus.discovery import TargetDiscovery, without_retired
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import Poller
-from etcdscope.sources.prometheus.neighbours import ScrapedNeighbours
-from etcdscope.sources.prometheus.past_hours import scraped_hours
-from etcdscope.sources.prometheus.roster import ClusterRoster
+from etcdscope.agent.sources.prometheus.discovery import TargetDiscovery, without_retired
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.live import Poller
+from etcdscope.agent.sources.prometheus.neighbours import ScrapedNeighbours
+from etcdscope.agent.sources.prometheus.past_hours import scraped_hours
+from etcdscope.agent.sources.prometheus.roster import ClusterRoster
+from etcdscope.agent.wiring.initial_state import initial_state
+from etcdscope.agent.wiring.settings import PrometheusSettings, Settings
+from etcdscope.clients.prometheus.client import PrometheusClient
+from etcdscope.clients.prometheus.errors import PrometheusError
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.protocols import Clock
+from etcdscope.tools.check.command import Checked, not_checked
 
 if TYPE_CHECKING:
-    from etcdscope.surfaces.replay.report import ClusterReport
+    from etcdscope.tools.replay.report import ClusterReport
 
 
 # A check looks back over so many seconds.
@@ -50,7 +50,7 @@ async def look_back(
     ``evaluated`` gets the state after each evaluation.
     Errors: PrometheusError, SettingsError.
     """
-    from etcdscope.surfaces.replay.report import ClusterReport
+    from etcdscope.tools.replay.report import ClusterReport
 
     async with PrometheusClient(settings.access) as client:
         source, discovery = PrometheusHistory(client), TargetDiscovery(client, settings.scope)

@@ -4,19 +4,22 @@ from collections.abc import Iterator, Sequence
 from time import time
 from typing import Final
 
-from etcdscope.app.settings import PrometheusSettings, Settings
-from etcdscope.etcd.settings import Access
+from etcdscope.agent.sources.prometheus.clusters import ScrapedCluster, describe_cluster
+from etcdscope.agent.sources.prometheus.discovery import TargetDiscovery, without_retired
+from etcdscope.agent.sources.prometheus.naming import with_stored_names
+from etcdscope.agent.sources.prometheus.roster import (
+    DISCOVERY_INTERVAL_SECONDS,
+    SMALL_FLEET_CLUSTERS,
+)
+from etcdscope.agent.sources.prometheus.rule_labels import advice_for_rules
+from etcdscope.agent.wiring.settings import PrometheusSettings, Settings
+from etcdscope.clients.etcd.settings import Access
+from etcdscope.clients.prometheus.client import PrometheusClient
+from etcdscope.clients.prometheus.errors import PrometheusError
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.formatting import join_with_and
-from etcdscope.prometheus.client import PrometheusClient
-from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.sources.prometheus.clusters import ScrapedCluster, describe_cluster
-from etcdscope.sources.prometheus.discovery import TargetDiscovery, without_retired
-from etcdscope.sources.prometheus.naming import with_stored_names
-from etcdscope.sources.prometheus.roster import DISCOVERY_INTERVAL_SECONDS, SMALL_FLEET_CLUSTERS
-from etcdscope.sources.prometheus.rule_labels import advice_for_rules
 
 # Until Prometheus first answers, its failure is reported as that of a cluster with this name.
 STAND_IN: Final = "prometheus"
@@ -33,7 +36,7 @@ async def discovered(
     """
     troubled: Sequence[str] = ()
     if settings.history_dir:
-        from etcdscope.store.scraped_names import stored_clusters
+        from etcdscope.agent.store.scraped_names import stored_clusters
 
         stored = await stored_clusters(settings.history_dir)
         prometheus, troubled = replace(prometheus, stored=stored.fingerprints), stored.troubled

@@ -3,9 +3,9 @@
 import re
 import socket
 
-from etcdscope.app.settings import Settings
-from etcdscope.app.share import Share
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.agent.wiring.share import Share
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope.model.records import replace
 
 # The host name of a StatefulSet's pod ends with its ordinal.

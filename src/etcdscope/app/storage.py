@@ -6,7 +6,9 @@ from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, null
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.monitoring.fleet import ClusterWatcher
+from etcdscope.agent.store.stored_clusters import UNKNOWN
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.model.clock_correction import ClockCorrection
 from etcdscope.model.protocols import Clock, StoreError
 from etcdscope.model.reading import Observation
@@ -18,18 +20,16 @@ from etcdscope.model.signal import (
     SINK_FAILING,
     STORE_FAILING,
 )
-from etcdscope.monitoring.fleet import ClusterWatcher
-from etcdscope.store.stored_clusters import UNKNOWN
 
 if TYPE_CHECKING:
+    from etcdscope.agent.sinks.deliver import ReceiverQueue
+    from etcdscope.agent.sinks.outbox import Outbox
+    from etcdscope.agent.sinks.relay import Relay
+    from etcdscope.agent.store.history import History
+    from etcdscope.agent.store.reader import HistoryReader
+    from etcdscope.agent.store.recording import Recorder
+    from etcdscope.agent.store.remote_write import HistoryExporter
     from etcdscope.model.incident import Incident
-    from etcdscope.sinks.deliver import ReceiverQueue
-    from etcdscope.sinks.outbox import Outbox
-    from etcdscope.sinks.relay import Relay
-    from etcdscope.store.history import History
-    from etcdscope.store.reader import HistoryReader
-    from etcdscope.store.recording import Recorder
-    from etcdscope.store.remote_write import HistoryExporter
 
 log = logging.getLogger(__name__)
 _QUEUE_FILE = "queue.db"
@@ -47,8 +47,8 @@ async def open_history(
         with nullcontext() if shared else _locked(settings.data_dir):
             yield None
         return
-    from etcdscope.store.database import DiskError
-    from etcdscope.store.history import History
+    from etcdscope.agent.store.database import DiskError
+    from etcdscope.agent.store.history import History
 
     async with AsyncExitStack() as stack:
         history = None
@@ -69,8 +69,8 @@ async def open_reader(
     if history or settings.history_from is None:
         yield history.archive if history else None
         return
-    from etcdscope.prometheus.client import PrometheusClient
-    from etcdscope.store.remote_archive import RemoteArchive
+    from etcdscope.agent.store.remote_archive import RemoteArchive
+    from etcdscope.clients.prometheus.client import PrometheusClient
 
     async with PrometheusClient(settings.history_from) as client:
         yield RemoteArchive(client, clock.now)
@@ -90,7 +90,7 @@ def _locked(data_dir: Path | None) -> Iterator[None]:
     if data_dir is None:
         yield
         return
-    from etcdscope.store.database import Lock
+    from etcdscope.agent.store.database import Lock
 
     lock = Lock(data_dir)
     try:
@@ -101,10 +101,10 @@ def _locked(data_dir: Path | None) -> Iterator[None]:
 
 async def correct_stored_times(settings: Settings, correction: ClockCorrection) -> None:
     """Correct the data directory between two runs, after the clock was set back."""
-    from etcdscope.sinks.clock_correction import correct_queue
-    from etcdscope.sinks.queue_file import QueueFileError
-    from etcdscope.store.clock_correction import correct_history
-    from etcdscope.store.worker import Worker
+    from etcdscope.agent.sinks.clock_correction import correct_queue
+    from etcdscope.agent.sinks.queue_file import QueueFileError
+    from etcdscope.agent.store.clock_correction import correct_history
+    from etcdscope.agent.store.worker import Worker
 
     async with Worker("clock-correction") as worker:
         with _locked(data_dir := settings.data_dir):
@@ -121,20 +121,20 @@ def open_recorder(settings: Settings, stack: AsyncExitStack) -> "Recorder | None
     """Open the recording, where the user wants one."""
     if settings.record is None:
         return None
-    from etcdscope.store.recording import Recorder
+    from etcdscope.agent.store.recording import Recorder
 
     return stack.enter_context(Recorder(settings.record, UNKNOWN))
 
 
 def receiver_queues(settings: Settings, clock: Clock) -> "list[ReceiverQueue]":
-    from etcdscope.sinks.named import queues_of
+    from etcdscope.agent.sinks.named import queues_of
 
     return [*queues_of(settings.receivers, clock)]
 
 
 def reconfigure_outbox(outbox: "Outbox", settings: Settings) -> None:
     """Change receivers and labels together, so that new matchers never see old labels."""
-    from etcdscope.sinks.tracking import ClusterLabels
+    from etcdscope.agent.sinks.tracking import ClusterLabels
 
     outbox.reconfigure(receiver_queues(settings, outbox.queue.clock))
     for one in settings.clusters:
@@ -147,8 +147,8 @@ def reconfigure_outbox(outbox: "Outbox", settings: Settings) -> None:
 
 def make_outbox(settings: Settings, clock: Clock, *, serves: bool) -> "Outbox":
     """Return the outbox, which notifies the receivers and keeps the silences."""
-    from etcdscope.sinks.outbox import Outbox
-    from etcdscope.sinks.queue_file import QueueFileError
+    from etcdscope.agent.sinks.outbox import Outbox
+    from etcdscope.agent.sinks.queue_file import QueueFileError
 
     queues, data_dir = receiver_queues(settings, clock), settings.data_dir
     try:
@@ -171,7 +171,7 @@ def make_exporter(outbox: "Outbox | Relay | None") -> "HistoryExporter | None":
     """Return what sends the history to receivers, if there are any."""
     if outbox is None:
         return None
-    from etcdscope.store.remote_write import HistoryExporter
+    from etcdscope.agent.store.remote_write import HistoryExporter
 
     return HistoryExporter(outbox.put_history)
 

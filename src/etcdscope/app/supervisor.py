@@ -21,18 +21,9 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.app.settings import Assignment, Settings, Workers
-from etcdscope.app.share import Share, balanced
-from etcdscope.app.storage import make_outbox, own_data_dir, reconfigure_outbox
-from etcdscope.app.web import control_of
-from etcdscope.diagnose.step import State
-from etcdscope.model.incident import Event, Incident
-from etcdscope.model.protocols import Clock
-from etcdscope.model.records import replace
-from etcdscope.monitoring.fleet import PublishFactory, bugs_logged
-from etcdscope.sinks.notification import closing_event
-from etcdscope.sinks.relay import (
+from etcdscope.agent.monitoring.fleet import PublishFactory, bugs_logged
+from etcdscope.agent.sinks.notification import closing_event
+from etcdscope.agent.sinks.relay import (
     ASSIGNMENT,
     CLOSURES,
     HEALTH,
@@ -42,14 +33,23 @@ from etcdscope.sinks.relay import (
     encode_frame,
     read_relayed,
 )
-from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.server import serving_agents
+from etcdscope.agent.sinks.tracking import ClusterLabels
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.agent.wiring.settings import Assignment, Settings, Workers
+from etcdscope.agent.wiring.share import Share, balanced
+from etcdscope.app.storage import make_outbox, own_data_dir, reconfigure_outbox
+from etcdscope.app.web import control_of
+from etcdscope.core.diagnose.step import State
+from etcdscope.model.incident import Event, Incident
+from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.server import serving_agents
 
 if TYPE_CHECKING:
+    from etcdscope.agent.sinks.outbox import Outbox
     from etcdscope.app.reloading import ConfigReloader
     from etcdscope.app.web import Ready
-    from etcdscope.sinks.outbox import Outbox
 
 log = logging.getLogger(__name__)
 

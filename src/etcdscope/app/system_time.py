@@ -9,7 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.storage import correct_stored_times
 from etcdscope.model.text.formatting import length
 from etcdscope.runtime.clock import SystemClock

@@ -7,41 +7,41 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from etcdscope.app.access import EtcdRoute, endpoints_of
-from etcdscope.app.auxiliary import count_keys, read_logs
-from etcdscope.app.baselines import BaselineFeed
-from etcdscope.app.direct import ScrapedOpener
-from etcdscope.app.initial_state import initial_state
-from etcdscope.app.settings import Settings
-from etcdscope.app.storage import own_health
-from etcdscope.app.watching import open_engine
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
-from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.reading import Observation
-from etcdscope.model.records import replace
-from etcdscope.model.signal import PARTNER_POLLS
-from etcdscope.monitoring.engine import Deliver
-from etcdscope.monitoring.fleet import (
+from etcdscope.agent.monitoring.engine import Deliver
+from etcdscope.agent.monitoring.fleet import (
     ClusterWatcher,
     EngineFactory,
     PublishFactory,
     RunningEngine,
     SharedParts,
 )
-from etcdscope.scheduling.process_budget import ProcessBudget
-from etcdscope.scheduling.profile import FEW_CLUSTERS, FLEET, SINGLE, Profile
-from etcdscope.sources.baseline import BaselineSource
-from etcdscope.store.keyspace_counts import KeyspaceCounts
-from etcdscope.store.locations import EtcdLocations
-from etcdscope.store.stored_clusters import UNKNOWN
+from etcdscope.agent.monitoring.process_budget import ProcessBudget
+from etcdscope.agent.sources.baseline import BaselineSource
+from etcdscope.agent.store.keyspace_counts import KeyspaceCounts
+from etcdscope.agent.store.locations import EtcdLocations
+from etcdscope.agent.store.stored_clusters import UNKNOWN
+from etcdscope.agent.wiring.access import EtcdRoute, endpoints_of
+from etcdscope.agent.wiring.auxiliary import count_keys, read_logs
+from etcdscope.agent.wiring.initial_state import initial_state
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.agent.wiring.watching import open_engine
+from etcdscope.app.baselines import BaselineFeed
+from etcdscope.app.direct import ScrapedOpener
+from etcdscope.app.storage import own_health
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
+from etcdscope.core.scheduling.profile import FEW_CLUSTERS, FLEET, SINGLE, Profile
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.reading import Observation
+from etcdscope.model.records import replace
+from etcdscope.model.signal import PARTNER_POLLS
 
 if TYPE_CHECKING:
+    from etcdscope.agent.sources.logs.opened import Logs
+    from etcdscope.agent.sources.prometheus.live import Poller
+    from etcdscope.agent.sources.prometheus.targets import Target
+    from etcdscope.clients.prometheus.client import PrometheusClient
     from etcdscope.model.persisted import PersistedState
-    from etcdscope.prometheus.client import PrometheusClient
-    from etcdscope.sources.logs.opened import Logs
-    from etcdscope.sources.prometheus.live import Poller
-    from etcdscope.sources.prometheus.targets import Target
 
 # Gets a cluster's name and why it cannot be monitored; an empty reason once it can be again.
 Troubled = Callable[[str, str], None]
@@ -98,7 +98,7 @@ class WatcherFactory:
         context = one.kubernetes.context if one.kubernetes else ""
         watcher.store_context(context)
         if self.shared.outbox:
-            from etcdscope.sinks.tracking import ClusterLabels
+            from etcdscope.agent.sinks.tracking import ClusterLabels
 
             self.shared.outbox.describe(
                 ClusterLabels(one.name, one.labels, self._is_only(one), one.former_names, context)
@@ -168,7 +168,7 @@ class WatcherFactory:
         """Return the source of a cluster's past weeks, and a test of whether it can be asked."""
         client, poller, history = self.prometheus, self.poller, self.shared.history
         if client and poller:
-            from etcdscope.sources.prometheus.past_hours import scraped_hours
+            from etcdscope.agent.sources.prometheus.past_hours import scraped_hours
 
             def targets() -> "Sequence[Target]":
                 feed = poller.roster.feeds.get(name)
@@ -177,7 +177,7 @@ class WatcherFactory:
             source = BaselineSource(lambda *hours: scraped_hours(client, targets(), *hours))
             return source, lambda: bool(targets())
         if reader := history.archive.without_buffers() if history else self.shared.reader:
-            from etcdscope.store.past_hours import stored_hours
+            from etcdscope.agent.store.past_hours import stored_hours
 
             source = BaselineSource(
                 lambda *hours: stored_hours(reader, watcher().stored_as, *hours)

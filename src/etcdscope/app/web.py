@@ -8,22 +8,22 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from etcdscope.app.settings import Settings
-from etcdscope.detect.facts.kubernetes_use import holds_kubernetes
-from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
-from etcdscope.model.commands.report import ReportRequest
+from etcdscope.agent.monitoring.fleet import ClusterWatcher, SharedParts
+from etcdscope.agent.store.bench_records import BenchRecords
+from etcdscope.agent.wiring.settings import Settings
+from etcdscope.core.detect.facts.kubernetes_use import holds_kubernetes
+from etcdscope.model.changes.summary import ChangeQuery, ChangeSummary
 from etcdscope.model.protocols import Clock
-from etcdscope.monitoring.fleet import ClusterWatcher, SharedParts
-from etcdscope.store.bench_records import BenchRecords
+from etcdscope.tools.report.request import ReportRequest
 
 if TYPE_CHECKING:
+    from etcdscope.agent.sinks.outbox import Outbox
+    from etcdscope.agent.sources.logs.opened import Logs
     from etcdscope.app.reloading import ConfigReloader
-    from etcdscope.audit.report import AuditReport
-    from etcdscope.sinks.outbox import Outbox
-    from etcdscope.sources.logs.opened import Logs
-    from etcdscope.surfaces.view.audit_glance import AuditGlance
-    from etcdscope.surfaces.web.control import AgentControl
-    from etcdscope.surfaces.web.server import Served, Server
+    from etcdscope.tools.audit.glance import AuditGlance
+    from etcdscope.tools.audit.report import AuditReport
+    from etcdscope.ui.web.control import AgentControl
+    from etcdscope.ui.web.server import Served, Server
 
 Ready = Callable[["Served"], None]
 log = logging.getLogger(__name__)
@@ -48,9 +48,9 @@ class ClusterPages:
         self._bench_records = bench_records
 
     def add(self, one: Settings, watcher: ClusterWatcher, logs: "Logs | None") -> None:
-        from etcdscope.surfaces.report.counters import ServiceCounters
-        from etcdscope.surfaces.view.audit_glance import AuditGlance
-        from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
+        from etcdscope.tools.audit.glance import AuditGlance
+        from etcdscope.tools.report.counters import ServiceCounters
+        from etcdscope.ui.web.handle import ONLY, ClusterHandle
 
         counters = ServiceCounters(self._shared.clock.now())
         watcher.add_publisher(
@@ -87,7 +87,7 @@ class ClusterPages:
         watcher.has_viewers = partial(self._server.shows, handle.key)
 
     def remove(self, names: Sequence[str]) -> None:
-        from etcdscope.surfaces.view.handle import ONLY
+        from etcdscope.ui.web.handle import ONLY
 
         self._server.remove([name or ONLY for name in names])
 
@@ -107,7 +107,7 @@ def _changes(
 async def _audit(
     one: Settings, watcher: ClusterWatcher, glance: "AuditGlance", *, reads_keys: bool
 ) -> "AuditReport":
-    from etcdscope.app.auditing import audit_monitored
+    from etcdscope.tools.audit.command import audit_monitored
 
     report = await audit_monitored(one, lambda: watcher.state, reads_keys=reads_keys)
     glance.remember(report, watcher.state)
@@ -115,7 +115,7 @@ async def _audit(
 
 
 def _report(data_dir: Path, watcher: ClusterWatcher, request: ReportRequest) -> str:
-    from etcdscope.app.report_text import report_text
+    from etcdscope.tools.report.rendering import report_text
 
     return asyncio.run(report_text(data_dir, watcher.stored_as[0], request))
 
@@ -125,9 +125,9 @@ def control_of(
     settings: Settings, outbox: "Outbox | None", reloader: "ConfigReloader | None"
 ) -> Iterator["AgentControl"]:
     """Yield what the server needs, with a generated write token if none is configured."""
-    from etcdscope.surfaces.web.certificate import ServerCertificate
-    from etcdscope.surfaces.web.control import AgentControl
-    from etcdscope.surfaces.web.generated_token import generated_token
+    from etcdscope.ui.web.certificate import ServerCertificate
+    from etcdscope.ui.web.control import AgentControl
+    from etcdscope.ui.web.generated_token import generated_token
 
     certificate = ServerCertificate(*settings.listen_tls) if settings.listen_tls else None
     with nullcontext() if settings.write_token else generated_token(settings.data_dir) as generated:
@@ -151,7 +151,7 @@ async def serve_http(
     reloader: "ConfigReloader | None",
 ) -> AsyncIterator[None]:
     """Serve HTTP. ``ready`` gets the address; ``show`` adds clusters before the first request."""
-    from etcdscope.surfaces.web.server import serving
+    from etcdscope.ui.web.server import serving
 
     bench_records = BenchRecords(shared.history)
     await bench_records.load()
@@ -177,8 +177,8 @@ async def show_agents(
     settings: Settings, clock: Clock, ready: Ready | None, reloader: "ConfigReloader | None"
 ) -> None:
     """Show the clusters of other agents until cancelled."""
-    from etcdscope.surfaces.federation.agent import RemoteAgent
-    from etcdscope.surfaces.federation.server import serving_agents
+    from etcdscope.ui.federation.agent import RemoteAgent
+    from etcdscope.ui.federation.server import serving_agents
 
     agents = [RemoteAgent(address) for address in settings.agents]
     async with AsyncExitStack() as stack:

@@ -4,8 +4,8 @@ import asyncio
 import pickle
 from io import FileIO
 
+from etcdscope.agent.sinks.relay import Relay, read_frame
 from etcdscope.app import live
-from etcdscope.sinks.relay import Relay, read_frame
 
 
 async def work(events: FileIO, reports: FileIO) -> None:

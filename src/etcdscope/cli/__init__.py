@@ -66,7 +66,7 @@ def kubectl() -> int:
         choosing = {"--kubeconfig", "--context", "--all-contexts", "--in-cluster"}
         chosen = choosing & {word.partition("=")[0] for word in words}
         if "KUBERNETES_SERVICE_HOST" in os.environ and not chosen:
-            from etcdscope.kubernetes.kubeconfig import flags_of_kubectl
+            from etcdscope.clients.kubernetes.kubeconfig import flags_of_kubectl
 
             words[1 + nested : 1 + nested] = flags_of_kubectl()
     return main(words)
@@ -86,7 +86,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     except KeyboardInterrupt:
         return INTERRUPTED
     except OSError as error:
-        from etcdscope.surfaces.outlet import is_of_output
+        from etcdscope.runtime.outlet import is_of_output
 
         if not is_of_output(error):
             raise
@@ -126,7 +126,7 @@ def _run(words: list[str]) -> int:
 
 def _run_command(words: list[str]) -> int:
     if words[:1] == ["explain"]:
-        from etcdscope.cli.diagnose.explain_input import answer, parse_arguments
+        from etcdscope.cli.commands.explain_input import answer, parse_arguments
 
         if found := parse_arguments(words[1:]):
             try:
@@ -141,7 +141,7 @@ def _run_command(words: list[str]) -> int:
         return _parse(words or ["--help"])
     except Exception as error:
         from etcdscope.cli.errors import complaint, leaves
-        from etcdscope.surfaces.outlet import is_of_output
+        from etcdscope.runtime.outlet import is_of_output
 
         if all(map(is_of_output, errors := [*leaves(error)])):
             raise errors[0] from None
@@ -154,7 +154,7 @@ def _run_command(words: list[str]) -> int:
 def _parse(words: list[str]) -> int:
     from cyclopts import CycloptsError
 
-    from etcdscope.cli.commands import app, extend, use_docstring
+    from etcdscope.cli.command_tree import app, extend, use_docstring
     from etcdscope.cli.examples import help_prologue
     from etcdscope.cli.habits import advice_for
 
@@ -173,7 +173,7 @@ def _parse(words: list[str]) -> int:
 
 
 def _help_of(words: Sequence[str]) -> str:
-    from etcdscope.cli.commands import app
+    from etcdscope.cli.command_tree import app
 
     known, within = [PROGRAM], app
     for word in words:

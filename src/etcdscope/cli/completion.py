@@ -12,7 +12,7 @@ import json
 from pathlib import Path
 from typing import Final, Literal
 
-from etcdscope.cli.commands import app, extend, extensions
+from etcdscope.cli.command_tree import app, extend, extensions
 from etcdscope.inputs import zstd
 
 Shell = Literal["bash", "zsh", "fish"]

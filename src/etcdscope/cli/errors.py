@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from etcdscope.etcd.errors import EtcdError, SettingsError
+from etcdscope.clients.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.knowledge.rbac import with_rule
 
 

@@ -16,9 +16,9 @@ from etcdscope.runtime.pacing import gather_paced
 from etcdscope.runtime.threads import DaemonThreads, in_thread
 
 if TYPE_CHECKING:
-    from etcdscope.app.settings import Settings
+    from etcdscope.agent.wiring.settings import Settings
     from etcdscope.cli.configuration.fleet import NamedClusters
-    from etcdscope.surfaces.fleet_lines import ClusterLine
+    from etcdscope.output.terminal.fleet_lines import ClusterLine
 
 log = logging.getLogger(__name__)
 Result = TypeVar("Result")
@@ -75,7 +75,7 @@ def print_fleet(
     colour: Colour,
 ) -> int:
     """Print each result as a line of text, or else of JSON, the worst first; return its code."""
-    from etcdscope.surfaces.fleet_lines import fleet_text, worst_code, worst_first
+    from etcdscope.output.terminal.fleet_lines import fleet_text, worst_code, worst_first
 
     lines = worst_first({name: line_of(result) for name, result in results.items()})
     if json_of:

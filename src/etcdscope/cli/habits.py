@@ -5,7 +5,7 @@ from itertools import takewhile
 from typing import Final
 
 from etcdscope.cli import PROGRAM
-from etcdscope.cli.commands import app, extend
+from etcdscope.cli.command_tree import app, extend
 
 # For a command of another tool, the one that does its job here.
 _EQUIVALENTS: Final = {

@@ -10,17 +10,17 @@ from urllib.parse import quote, urlencode
 import msgspec
 from msgspec import Struct
 
+from etcdscope.agent.views.shapes import ClustersObject, IncidentsObject, StoryObject
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.api import check_settings
-from etcdscope.app.settings import Settings
-from etcdscope.etcd.errors import EtcdError, SettingsError
+from etcdscope.clients.etcd.errors import EtcdError, SettingsError
+from etcdscope.model.cluster_facts import distinct_versions
 from etcdscope.model.public.contract import BackupObject, CheckObject, IncidentLine, VerdictWord
 from etcdscope.model.public.period import PeriodAnswer
 from etcdscope.model.public.reshaping import reshape
-from etcdscope.surfaces.cluster_facts import distinct_versions
-from etcdscope.surfaces.tui.attached import AgentClient, AgentError
-from etcdscope.surfaces.view.handle import ONLY
-from etcdscope.surfaces.view.shapes import ClustersObject, IncidentsObject, StoryObject
-from etcdscope.surfaces.web.same_version import UNLIKE_THIS_VERSION
+from etcdscope.ui.top.attached import AgentClient, AgentError
+from etcdscope.ui.web.handle import ONLY
+from etcdscope.ui.web.same_version import UNLIKE_THIS_VERSION
 
 # More checks at once would delay each other, and a tool call must return within seconds.
 _MAX_CHECKED: Final = 20

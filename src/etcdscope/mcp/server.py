@@ -13,16 +13,16 @@ from mcp.types import ToolAnnotations
 from pydantic import Field
 
 from etcdscope import __version__, api
-from etcdscope.etcd.errors import EtcdError, SettingsError
+from etcdscope.clients.etcd.errors import EtcdError, SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.zones import parse_zone
 from etcdscope.mcp.asked_period import asked_period
 from etcdscope.mcp.clusters import AgentClusters, ClusterProvider
 from etcdscope.mcp.paging import bounded, paged
 from etcdscope.mcp.text import check_lines, cluster_line, incident_line, story_lines
-from etcdscope.surfaces.explain import ManualPage, alike
-from etcdscope.surfaces.explain.rendering import page, short_page
-from etcdscope.surfaces.tui.attached import AgentError
+from etcdscope.tools.explain import ManualPage, alike
+from etcdscope.tools.explain.rendering import page, short_page
+from etcdscope.ui.top.attached import AgentError
 
 _INSTRUCTIONS: Final = (
     "Diagnoses etcd clusters and changes nothing. Call list_clusters, then check_cluster for the"

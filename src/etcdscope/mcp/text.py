@@ -3,15 +3,15 @@
 import time
 from collections.abc import Iterator
 
+from etcdscope.agent.views.shapes import StoryObject
 from etcdscope.mcp.clusters import ClusterListing
+from etcdscope.model.cluster_facts import distinct_versions, version_and_backup
 from etcdscope.model.public import received
 from etcdscope.model.public.contract import CheckObject, IncidentLine, MemberObject
 from etcdscope.model.public.reshaping import moment, parse_iso_time
 from etcdscope.model.status import Service
 from etcdscope.model.text.formatting import certainty, numbered_steps, size, value
 from etcdscope.model.text.incident_body import Topic, incident_body
-from etcdscope.surfaces.cluster_facts import distinct_versions, version_and_backup
-from etcdscope.surfaces.view.shapes import StoryObject
 
 
 def cluster_line(cluster: ClusterListing) -> str:

@@ -1,6 +1,6 @@
 """The service record: the intervals in which clients were not served well, and those not observed.
 
-``detect/service/`` writes the record. Every statement about what clients got is read from it.
+``core/detect/service/`` writes the record. Every statement about what clients got is read from it.
 """
 
 from collections.abc import Iterable

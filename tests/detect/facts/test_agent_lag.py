@@ -10,7 +10,7 @@ READS_THE_LAG = re.compile(r"\.(?:numbers?|samples|values|points|last|columns)\(
 
 
 def test_no_other_module_reads_the_lag():
-    packages = ("detect", "diagnose", "model", "scheduling", "app")
+    packages = ("core", "model", "app", "agent/wiring", "tools/check")
     files = (file for package in packages for file in (SOURCE / package).rglob("*.py"))
 
     assert [file.name for file in files if READS_THE_LAG.search(file.read_text())] == [

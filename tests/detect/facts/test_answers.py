@@ -4,7 +4,7 @@ import pytest
 from tests.detect.scrapes import counter_of
 from tests.detect.windows import ago, was_away, window
 
-from etcdscope.detect.facts.answers import failures, requests_may_fail
+from etcdscope.core.detect.facts.answers import failures, requests_may_fail
 from etcdscope.model.signal import (
     EVENTS_SENT,
     GRPC_ERRORS,

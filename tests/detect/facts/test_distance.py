@@ -1,7 +1,7 @@
 import pytest
 from tests.detect.windows import window
 
-from etcdscope.detect.facts.distance import travel_time
+from etcdscope.core.detect.facts.distance import travel_time
 from etcdscope.model.signal import CONNECT_SECONDS
 
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, refused, window
 
-from etcdscope.detect.facts.shutdown import graceful_shutdown_age, graceful_shutdowns
+from etcdscope.core.detect.facts.shutdown import graceful_shutdown_age, graceful_shutdowns
 from etcdscope.model.signal import DISCONNECT, PORT_STATE
 
 

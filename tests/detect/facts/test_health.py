@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, window
 
-from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.core.detect.facts.health import missing_evidence
 from etcdscope.model.signal import LINEARIZABLE_OK, LOOP_LAG
 
 

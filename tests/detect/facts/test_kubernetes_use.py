@@ -3,12 +3,12 @@
 import pytest
 from tests.detect.windows import NOW, ago, window
 
-from etcdscope.detect.facts.kubernetes_use import holds_kubernetes, kubernetes_use
-from etcdscope.detect.facts.nodes import apiservers, nodes, pods
-from etcdscope.detect.facts.place import detect_platform
-from etcdscope.diagnose.cluster_state import cluster_state
-from etcdscope.diagnose.persist import persist
-from etcdscope.diagnose.placeholders import placeholder_values
+from etcdscope.core.detect.facts.kubernetes_use import holds_kubernetes, kubernetes_use
+from etcdscope.core.detect.facts.nodes import apiservers, nodes, pods
+from etcdscope.core.detect.facts.place import detect_platform
+from etcdscope.core.diagnose.cluster_state import cluster_state
+from etcdscope.core.diagnose.persist import persist
+from etcdscope.core.diagnose.placeholders import placeholder_values
 from etcdscope.model.cluster import Member
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import TargetHealth

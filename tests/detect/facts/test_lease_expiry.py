@@ -4,7 +4,7 @@ import pytest
 from tests.detect.scrapes import counter_of
 from tests.detect.windows import window
 
-from etcdscope.detect.facts.lease_expiry import mass_expiry
+from etcdscope.core.detect.facts.lease_expiry import mass_expiry
 from etcdscope.model.signal import LEASES_EXPIRED, LEASES_GRANTED, LEASES_RENEWED, LEASES_REVOKED
 
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Seen, ago, refused, window
 
-from etcdscope.detect.facts.member_lists import still_listed
+from etcdscope.core.detect.facts.member_lists import still_listed
 from etcdscope.model.signal import PROGRESS_MATCH, RAFT_LEAD
 from etcdscope.model.timeseries.window import Window
 

@@ -3,7 +3,7 @@
 from tests.detect.logs import heard, reads, said
 from tests.detect.windows import refused, window
 
-from etcdscope.detect.facts import logs
+from etcdscope.core.detect.facts import logs
 from etcdscope.model.values.logs import FSYNC_SLOW, SERVER_READY, WAL_CORRUPT
 
 OLD = said(900, FSYNC_SLOW)

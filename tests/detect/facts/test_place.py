@@ -3,15 +3,15 @@
 import pytest
 from tests.detect.windows import window
 
-from etcdscope.app.initial_state import initial_state
-from etcdscope.detect.facts.place import detect_platform
+from etcdscope.agent.monitoring.criteria import criteria_of, with_criteria
+from etcdscope.agent.wiring.initial_state import initial_state
+from etcdscope.core.detect.facts.place import detect_platform
 from etcdscope.model.cluster import Member
 from etcdscope.model.knowledge.place import platform_on_host, pod_named_by
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FLAGS, PLACE, PROCESS_SETUP
 from etcdscope.model.values.location import ProcessSetup
-from etcdscope.monitoring.criteria import criteria_of, with_criteria
 
 PLAIN = {FLAGS: (("name", "m"),)}
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import look, window
 
-from etcdscope.detect.facts.silence import seconds_since_response
+from etcdscope.core.detect.facts.silence import seconds_since_response
 from etcdscope.model.reading import Failure
 
 

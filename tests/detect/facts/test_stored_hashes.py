@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, window
 
-from etcdscope.detect.facts.stored_hashes import HashState, last_compactions
+from etcdscope.core.detect.facts.stored_hashes import HashState, last_compactions
 from etcdscope.model import signal
 
 SIGNALS = (

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import look, window
 
-from etcdscope.detect.facts.unreadable import missing_from_etcd
+from etcdscope.core.detect.facts.unreadable import missing_from_etcd
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, ago, timing_out, window
 
-from etcdscope.detect.status.members import status
+from etcdscope.core.detect.status.members import status
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PORT_STATE, RAFT_LEAD
 from etcdscope.model.status import Condition, MemberAbsence, MemberStatus, TimeAway

@@ -4,7 +4,7 @@ from itertools import combinations, permutations
 
 import pytest
 
-from etcdscope.detect.status.blame import LinkEvidence, blame
+from etcdscope.core.detect.status.blame import LinkEvidence, blame
 from etcdscope.model.links import Blame, link_of, links_among
 
 

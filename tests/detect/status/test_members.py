@@ -6,11 +6,11 @@ import pytest
 from tests.detect.families.links.test_cuts import cluster as exchanging
 from tests.detect.windows import NOW, ago, refused, timing_out, window
 
-from etcdscope.detect.status.cluster import no_member_serves
-from etcdscope.detect.status.links import network
-from etcdscope.detect.status.machine import INDICATED, KEPT_DESPITE, next_condition
-from etcdscope.detect.status.members import status
-from etcdscope.detect.status.voters import voters
+from etcdscope.core.detect.status.cluster import no_member_serves
+from etcdscope.core.detect.status.links import network
+from etcdscope.core.detect.status.machine import INDICATED, KEPT_DESPITE, next_condition
+from etcdscope.core.detect.status.members import status
+from etcdscope.core.detect.status.voters import voters
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import window
 
-from etcdscope.detect.status.members import status
+from etcdscope.core.detect.status.members import status
 from etcdscope.model.signal import (
     CONNECT_SECONDS,
     LINEARIZABLE_OK,

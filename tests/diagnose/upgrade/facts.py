@@ -5,12 +5,12 @@ from typing import Any
 
 from tests.surfaces import states
 
-from etcdscope.app.upgrading import with_deployment
-from etcdscope.model.commands.upgrade import UpgradeFacts
 from etcdscope.model.incident import Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.values.kubernetes import BackupSnapshot
 from etcdscope.model.values.start import StartOptions, StoredMembers, V2Data
+from etcdscope.tools.upgrade.command import with_deployment
+from etcdscope.tools.upgrade.results import UpgradeFacts
 
 M1, M2, M3 = states.IDS[:3]
 REMOVED = states.IDS[4]

@@ -7,10 +7,10 @@ from tests.diagnose.upgrade.facts import READY, started
 from tests.diagnose.upgrade.test_judge import ON_36, judged
 from tests.diagnose.upgrade.test_remedies import CORRUPT_CHECK, ON_34, advice
 
-from etcdscope.app.upgrading import with_deployment
-from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
+from etcdscope.tools.upgrade.checks.judge import evaluate_upgrade
+from etcdscope.tools.upgrade.command import with_deployment
 
 FILE = {"config-file": "/etc/etcd.yaml"}
 SAMPLE = {"enable-v2": "false", "proxy": "off", "proxy-dial-timeout": "1000", "discovery": ""}

@@ -4,7 +4,7 @@ import csv
 from itertools import pairwise
 from pathlib import Path
 
-from etcdscope.diagnose.upgrade.flags import NEEDS_NEW_BINARY, REMOVED_FLAGS
+from etcdscope.tools.upgrade.checks.flags import NEEDS_NEW_BINARY, REMOVED_FLAGS
 
 INVENTORY = Path(__file__).parents[2] / "recorded" / "etcd-messages.tsv"
 MINORS = ((3, 4), (3, 5), (3, 6), (3, 7))

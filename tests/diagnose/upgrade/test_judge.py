@@ -15,13 +15,13 @@ from tests.diagnose.upgrade.facts import (
 )
 from tests.surfaces import states
 
-from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
-from etcdscope.model.commands.upgrade import UpgradeReport
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
 from etcdscope.model.restart import RestartOutlook, RestartProblem
 from etcdscope.model.values.start import V2Data
+from etcdscope.tools.upgrade.checks.judge import evaluate_upgrade
+from etcdscope.tools.upgrade.results import UpgradeReport
 
 OK, WARNING, CRITICAL, UNKNOWN = Level.OK, Level.WARNING, Level.CRITICAL, Level.UNKNOWN
 TO_35, TO_37 = (3, 5, 33), (3, 7, 1)

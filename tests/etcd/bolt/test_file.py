@@ -9,8 +9,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.etcd.bolt.written import Pairs, Put, Written, history, leaf, meta
 
-from etcdscope.etcd.bolt.file import MAX_PAGE_READ_BYTES, BoltFile, FileError
-from etcdscope.etcd.bolt.pages import BRANCH, HEADER, PAGE_SIZES
+from etcdscope.clients.etcd.bolt.file import MAX_PAGE_READ_BYTES, BoltFile, FileError
+from etcdscope.clients.etcd.bolt.pages import BRANCH, HEADER, PAGE_SIZES
 from etcdscope.inputs import zstd
 
 PAIRS: Pairs = [(b"%04d" % n, b"v" * n) for n in range(100)]

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from etcdscope.etcd.bolt.pages import (
+from etcdscope.clients.etcd.bolt.pages import (
     BRANCH,
     BUCKET,
     HEADER,
@@ -18,7 +18,7 @@ from etcdscope.etcd.bolt.pages import (
     VERSION,
     fnv1a,
 )
-from etcdscope.etcd.proto import message
+from etcdscope.clients.etcd.proto import message
 
 Pairs = Sequence[tuple[bytes, bytes]]
 

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.app.saved_logs import add_files
-from etcdscope.cli.diagnose.explain_input import explained
-from etcdscope.etcd.logs.exports import normalize_export
+from etcdscope.cli.commands.explain_input import explained
+from etcdscope.clients.etcd.logs.exports import normalize_export
 from etcdscope.inputs import zstd
-from etcdscope.surfaces.logs.digest import LogDigest
-from etcdscope.surfaces.logs.objects import objects
+from etcdscope.tools.logs.command import add_files
+from etcdscope.tools.logs.digest import LogDigest
+from etcdscope.tools.logs.objects import objects
 
 FAULTS = Path(__file__).parents[2] / "recorded" / "faults"
 

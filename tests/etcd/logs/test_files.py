@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.etcd.logs.files import chunks
+from etcdscope.clients.etcd.logs.files import chunks
 from etcdscope.inputs.chunks import CHUNK_BYTES
 
 TEXT = "took 14.4µs\n" * (CHUNK_BYTES // 8)

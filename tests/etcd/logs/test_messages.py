@@ -2,9 +2,9 @@
 
 import pytest
 
-from etcdscope.etcd.logs.messages import Matcher, kind_of, recognise
+from etcdscope.clients.etcd.logs.messages import Matcher, kind_of, recognise
+from etcdscope.core.reference.entries import MessageEntry
 from etcdscope.model.values.logs import UNKNOWN
-from etcdscope.reference.entries import MessageEntry
 
 ENTRIES = {
     "start": MessageEntry(means="It failed.", messages=("failed to start",)),

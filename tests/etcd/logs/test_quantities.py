@@ -2,7 +2,12 @@
 
 import pytest
 
-from etcdscope.etcd.logs.quantities import TracedRequest, parse_go_duration, parse_time, prefix
+from etcdscope.clients.etcd.logs.quantities import (
+    TracedRequest,
+    parse_go_duration,
+    parse_time,
+    prefix,
+)
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,13 @@ import pytest
 from tests.etcd.logs.recorded import FAULTS, FORMATS, NAMES, NOW, lines
 from tests.growth import SQUARE, growth
 
-from etcdscope.etcd.logs.messages import recognise
-from etcdscope.etcd.logs.reader import MAX_LINE_LENGTH, MAX_UNKNOWN_MESSAGES, OVERFLOW_LABEL, Reader
+from etcdscope.clients.etcd.logs.messages import recognise
+from etcdscope.clients.etcd.logs.reader import (
+    MAX_LINE_LENGTH,
+    MAX_UNKNOWN_MESSAGES,
+    OVERFLOW_LABEL,
+    Reader,
+)
 from etcdscope.model.values import logs
 from etcdscope.model.values.logs import LogEvent
 

@@ -7,11 +7,11 @@ import msgspec
 import pytest
 from bench.logs import START, long_log
 
-from etcdscope.etcd.logs.reader import Reader
-from etcdscope.etcd.logs.repeats import LineBatch
-from etcdscope.sources.logs.offline import SavedLog
-from etcdscope.surfaces.logs.digest import LogDigest
-from etcdscope.surfaces.logs.objects import objects
+from etcdscope.clients.etcd.logs.reader import Reader
+from etcdscope.clients.etcd.logs.repeats import LineBatch
+from etcdscope.tools.logs.digest import LogDigest
+from etcdscope.tools.logs.objects import objects
+from etcdscope.tools.logs.offline import SavedLog
 
 NOW = START.timestamp()
 WRAPPERS = {

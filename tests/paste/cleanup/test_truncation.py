@@ -6,9 +6,9 @@ import re
 import pytest
 from tests.paste.test_cases import answer
 
-from etcdscope.etcd.logs.wrappings import parse
-from etcdscope.paste.cleanup.truncation import complete_line
-from etcdscope.reference import messages
+from etcdscope.clients.etcd.logs.wrappings import parse
+from etcdscope.core.reference import messages
+from etcdscope.tools.explain.paste.cleanup.truncation import complete_line
 
 FATAL = '{"level":"fatal","ts":"2024-05-31T21:57:31.069Z","caller":"etcdmain/etcd.go:204","msg":'
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 MANIFEST = """\
 root@cp-1:~# cat /etc/kubernetes/manifests/etcd.yaml

@@ -3,9 +3,9 @@
 import pytest
 from tests.paste.test_cases import answer, steps
 
-from etcdscope.paste.matching.questions import extract_question
-from etcdscope.paste.reading.evidence import PastedText
-from etcdscope.reference import situations
+from etcdscope.core.reference import situations
+from etcdscope.tools.explain.paste.matching.questions import extract_question
+from etcdscope.tools.explain.paste.reading.evidence import PastedText
 
 QUESTIONS = {
     "apiserver-cannot-decrypt": "changed encryption key now secrets unreadable",

@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 
 def status(term: int, members: int = 3, version: str = "3.5.21") -> str:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope.tools.explain.answers import answer_text
 
 STATUS = "$ etcdctl endpoint status --cluster\n" + "".join(
     f"https://10.0.0.{n}:2379, 8e9e05c52164694{n}, 3.5.21, 4.3 GB, {str(n == 1).lower()}, false,"

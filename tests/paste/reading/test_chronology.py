@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.paste.test_cases import answer
 
-from etcdscope.paste.reading.chronology import ORDER_BUFFER_BYTES, oldest_first
+from etcdscope.tools.explain.paste.reading.chronology import ORDER_BUFFER_BYTES, oldest_first
 
 LOGS = sorted((Path(__file__).parents[2] / "recorded" / "logs").glob("*[le][rt].log.gz"))
 

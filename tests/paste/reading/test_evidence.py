@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from etcdscope.paste.diagnosis import diagnose
-from etcdscope.paste.reading.evidence import MAX_LINE_BYTES, PastedText
+from etcdscope.tools.explain.paste.diagnosis import diagnose
+from etcdscope.tools.explain.paste.reading.evidence import MAX_LINE_BYTES, PastedText
 
 
 def zap(level: str, msg: str, second: int = 0, **fields: object) -> str:

@@ -4,8 +4,8 @@ import pytest
 from tests.paste.test_cases import answer, steps
 from tests.paste.test_whole_logs import line
 
-from etcdscope.paste.platform import resolve_platform
-from etcdscope.paste.reading.origins import split_by_origin
+from etcdscope.tools.explain.paste.platform import resolve_platform
+from etcdscope.tools.explain.paste.reading.origins import split_by_origin
 
 CRASH = line("discovery failed", level="fatal", error="walpb: crc mismatch")
 SLOW = line("slow fdatasync", "10:05:00", took="4.2s")

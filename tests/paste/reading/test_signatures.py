@@ -4,7 +4,7 @@ import pytest
 from bench.explain import BUSY, names
 from tests.paste.test_cases import answer
 
-from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.tools.explain.paste.reading.evidence import PastedText
 
 FLOODS = {
     **BUSY,

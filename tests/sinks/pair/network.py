@@ -4,8 +4,8 @@ import asyncio
 
 import msgspec
 
-from etcdscope.sinks.pair.partner import PartnerError
-from etcdscope.sinks.pair.status import PairStatus
+from etcdscope.agent.sinks.pair.partner import PartnerError
+from etcdscope.agent.sinks.pair.status import PairStatus
 
 OTHER = {"a": "b", "b": "a"}
 

@@ -11,16 +11,16 @@ from tests.sinks.pair.network import OTHER, Network, SimPartner
 from tests.sinks.simulation import NAMES, Chat, parts, simulated
 from tests.virtual_time import VirtualClock
 
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.http import BusyError
+from etcdscope.agent.sinks.matchers import LabelMatcher
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.pair import log
+from etcdscope.agent.sinks.pair.status import PairCursor
+from etcdscope.agent.sinks.silences import Silence
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import BusyError
-from etcdscope.sinks.matchers import LabelMatcher
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.pair import log
-from etcdscope.sinks.pair.status import PairCursor
-from etcdscope.sinks.silences import Silence
 
 
 class Pair(Network):

@@ -16,6 +16,14 @@ from tests.sinks.fakes import (
     receiving,
 )
 
+from etcdscope.agent.sinks.alert_identity import AlertIdentity
+from etcdscope.agent.sinks.http import Receiver, RefusedError
+from etcdscope.agent.sinks.receivers.alertmanager import (
+    AlertmanagerSettings,
+    AlertmanagerSink,
+    annotations,
+    queues_for,
+)
 from etcdscope.model.finding import (
     CLUSTER,
     Alternative,
@@ -28,14 +36,6 @@ from etcdscope.model.incident import Event, Step
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.public.reshaping import moment
 from etcdscope.model.records import replace
-from etcdscope.sinks.alert_identity import AlertIdentity
-from etcdscope.sinks.http import Receiver, RefusedError
-from etcdscope.sinks.receivers.alertmanager import (
-    AlertmanagerSettings,
-    AlertmanagerSink,
-    annotations,
-    queues_for,
-)
 
 ALIVE = moment(AT + 240)
 

@@ -7,11 +7,11 @@ import pytest
 from tests.deadline import until
 from tests.sinks.fakes import FakeClock, closed, incident, opened
 
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.agent.sinks.http import RefusedError
+from etcdscope.agent.sinks.receivers.command import CommandOptions, CommandSink
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.public.contract import line
-from etcdscope.sinks.http import RefusedError
-from etcdscope.sinks.receivers.command import CommandOptions, CommandSink
 
 
 def program(folder: Path, text: str) -> Path:

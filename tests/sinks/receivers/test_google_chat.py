@@ -3,14 +3,14 @@ import json
 import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
-from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.http import Receiver
-from etcdscope.sinks.receivers.google_chat import (
+from etcdscope.agent.sinks.http import Receiver
+from etcdscope.agent.sinks.receivers.google_chat import (
     MAX_CHARACTERS,
     GoogleChatOptions,
     GoogleChatSink,
     text,
 )
+from etcdscope.model.protocols import DeliveryError
 
 SPACE = "https://chat.googleapis.com/v1/spaces/AAAA/messages?key=k-123&token=t-456"
 

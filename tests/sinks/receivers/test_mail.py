@@ -6,7 +6,7 @@ from tests.sinks.services import AIOSMTPD_WARNING, mail_server
 from tests.sinks.test_paging import emptied
 from tests.sinks.test_routing import make
 
-from etcdscope.sinks.receivers.mail import EmailOptions
+from etcdscope.agent.sinks.receivers.mail import EmailOptions
 
 pytestmark = pytest.mark.filterwarnings(AIOSMTPD_WARNING)
 ANN, BOB = "ann@example.com", "bob@example.com"

@@ -3,13 +3,13 @@
 import pytest
 from tests.sinks.fakes import FakeClock
 
+from etcdscope.agent.sinks.named import NamedReceiver, queues_of
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.notify_after import NotifyAfterOptions
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.episode import Waits
-from etcdscope.sinks.named import NamedReceiver, queues_of
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.notify_after import NotifyAfterOptions
-from etcdscope.sinks.receivers.slack import SlackOptions
-from etcdscope.sinks.receivers.webhook import WebhookOptions
 
 URL = ("http://127.0.0.1:9",)
 KINDS = (

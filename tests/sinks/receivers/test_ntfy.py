@@ -3,13 +3,13 @@ from pathlib import Path
 import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.agent.sinks.http import Receiver
+from etcdscope.agent.sinks.receivers.ntfy import MAX_BYTES, NtfyOptions, NtfySink, headers_for, text
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
-from etcdscope.sinks.http import Receiver
-from etcdscope.sinks.receivers.ntfy import MAX_BYTES, NtfyOptions, NtfySink, headers_for, text
 
 TOPIC = "https://ntfy.sh/etcd-s3cr3t"
 

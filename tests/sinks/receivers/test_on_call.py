@@ -17,21 +17,21 @@ from tests.sinks.services import (
 )
 from tests.sinks.test_paging import emptied
 
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.apprise import AppriseOptions
+from etcdscope.agent.sinks.receivers.google_chat import GoogleChatOptions
+from etcdscope.agent.sinks.receivers.heartbeat import HeartbeatOptions
+from etcdscope.agent.sinks.receivers.mail import EmailOptions
+from etcdscope.agent.sinks.receivers.ntfy import NtfyOptions
+from etcdscope.agent.sinks.receivers.pagerduty import PagerDutyOptions
+from etcdscope.agent.sinks.receivers.slack import SlackOptions
+from etcdscope.agent.sinks.receivers.teams import TeamsOptions
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions
+from etcdscope.agent.sinks.tracking import ClusterLabels
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Step
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.apprise import AppriseOptions
-from etcdscope.sinks.receivers.google_chat import GoogleChatOptions
-from etcdscope.sinks.receivers.heartbeat import HeartbeatOptions
-from etcdscope.sinks.receivers.mail import EmailOptions
-from etcdscope.sinks.receivers.ntfy import NtfyOptions
-from etcdscope.sinks.receivers.pagerduty import PagerDutyOptions
-from etcdscope.sinks.receivers.slack import SlackOptions
-from etcdscope.sinks.receivers.teams import TeamsOptions
-from etcdscope.sinks.receivers.webhook import WebhookOptions
-from etcdscope.sinks.tracking import ClusterLabels
 
 pytestmark = pytest.mark.filterwarnings(AIOSMTPD_WARNING, "ignore:'imghdr' is deprecated")
 

@@ -7,8 +7,8 @@ from tests.sinks.services import ROUTING_KEY, pagerduty
 from tests.sinks.test_paging import emptied
 from tests.sinks.test_routing import make
 
-from etcdscope.sinks.notification import closing_event
-from etcdscope.sinks.receivers.pagerduty import PagerDutyOptions
+from etcdscope.agent.sinks.notification import closing_event
+from etcdscope.agent.sinks.receivers.pagerduty import PagerDutyOptions
 
 NEW_KEY = "n" * 32
 

@@ -13,11 +13,11 @@ import pytest
 from tests.deadline import HANG_S, until
 from tests.sinks.fakes import RealClock, changed, closed, incident, opened
 
+from etcdscope.agent.sinks.http import Receiver
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerSettings, queues_for
 from etcdscope.model.finding import Severity
 from etcdscope.model.public.reshaping import parse_iso_time
-from etcdscope.sinks.http import Receiver
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerSettings, queues_for
 from etcdscope_lab.alertmanager import runnable
 from etcdscope_lab.programs import find
 

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from tests.sinks.fakes import FakeClock
 
-from etcdscope.cli.monitor.serve import Agent
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.sinks.http import checked_secret
-from etcdscope.sinks.receivers import ReceiverOptions, receivers
-from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
-from etcdscope.sinks.receivers.webhook import WebhookOptions, WebhookSink
+from etcdscope.agent.sinks.http import checked_secret
+from etcdscope.agent.sinks.receivers import ReceiverOptions, receivers
+from etcdscope.agent.sinks.receivers.alertmanager import AlertmanagerOptions
+from etcdscope.agent.sinks.receivers.webhook import WebhookOptions, WebhookSink
+from etcdscope.cli.commands.serve import Agent
+from etcdscope.clients.etcd.errors import SettingsError
 
 MANUAL = Path(__file__).parents[3] / "docs" / "receivers.md"
 

@@ -8,10 +8,10 @@ import pytest
 from aiohttp import web
 from tests.sinks.fakes import FakeClock, receiving
 
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.sinks.http import Receiver, RefusedError
-from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions, RemoteWriteSink
+from etcdscope.agent.sinks.http import Receiver, RefusedError
+from etcdscope.agent.sinks.outbox import Outbox
+from etcdscope.agent.sinks.receivers.remote_write import RemoteWriteOptions, RemoteWriteSink
+from etcdscope.clients.etcd.errors import SettingsError
 
 
 def unpacked(body: bytes) -> bytes:

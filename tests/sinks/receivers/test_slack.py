@@ -3,11 +3,11 @@ import json
 import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
+from etcdscope.agent.sinks.http import Receiver
+from etcdscope.agent.sinks.notification import NotificationThread
+from etcdscope.agent.sinks.receivers.slack import SlackOptions, SlackSink, message
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
-from etcdscope.sinks.http import Receiver
-from etcdscope.sinks.notification import NotificationThread
-from etcdscope.sinks.receivers.slack import SlackOptions, SlackSink, message
 
 HOOK = "/services/T000/B000/XXXsecretXXX"
 

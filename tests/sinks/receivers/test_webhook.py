@@ -8,21 +8,21 @@ import pytest
 from jsonschema import Draft202012Validator
 from tests.sinks.fakes import AT, FakeClock, closed, incident, opened, receiving
 
-from etcdscope.model.finding import CLUSTER, BlindSpot
-from etcdscope.model.incident import Event, EventKind, Level, Verdict
-from etcdscope.model.protocols import DeliveryError
-from etcdscope.model.public.contract import IncidentLine, line
-from etcdscope.model.records import replace
-from etcdscope.sinks.deliver import Delivery, encode_event
-from etcdscope.sinks.http import Receiver, Secret
-from etcdscope.sinks.notification import Notification
-from etcdscope.sinks.queue import Queue
-from etcdscope.sinks.receivers.webhook import (
+from etcdscope.agent.sinks.deliver import Delivery, encode_event
+from etcdscope.agent.sinks.http import Receiver, Secret
+from etcdscope.agent.sinks.notification import Notification
+from etcdscope.agent.sinks.queue import Queue
+from etcdscope.agent.sinks.receivers.webhook import (
     WebhookSettings,
     identity,
     queue_for,
     request,
 )
+from etcdscope.model.finding import CLUSTER, BlindSpot
+from etcdscope.model.incident import Event, EventKind, Level, Verdict
+from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.public.contract import IncidentLine, line
+from etcdscope.model.records import replace
 
 ROOT = Path(__file__).parents[3]
 SETTINGS = WebhookSettings(Receiver("http://there"), agent="agent-1")

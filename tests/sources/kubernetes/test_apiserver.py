@@ -5,8 +5,10 @@ from tests.kubernetes import recorded
 from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
 from tests.sources.fakes import value, values
 
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.agent.sources.kubernetes import apiserver
+from etcdscope.agent.sources.kubernetes.apiserver import ApiserverSource, parse_readyz
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_REVISION,
@@ -16,8 +18,6 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_OBJECTS,
 )
 from etcdscope.model.values.kubernetes import Health
-from etcdscope.sources.kubernetes import apiserver
-from etcdscope.sources.kubernetes.apiserver import ApiserverSource, parse_readyz
 
 ENDPOINT = "apiserver:cp-1"
 

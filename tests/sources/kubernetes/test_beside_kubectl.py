@@ -12,13 +12,13 @@ from aiohttp.test_utils import RawTestServer
 from tests.kubernetes.stacked import authority, server_context
 from tests.sources.kubernetes.test_kubeconfig import config, plugin, written
 
-from etcdscope.app.connection import _kubectl_flags
-from etcdscope.cli.commands import app, extend
+from etcdscope.agent.wiring.connection import _kubectl_flags
+from etcdscope.cli.command_tree import app, extend
 from etcdscope.cli.configuration.settings import settings_of
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.kubeconfig import credentials
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.kubeconfig import credentials
 from etcdscope_lab.programs import find
 
 VERSION = "client.authentication.k8s.io/v1"

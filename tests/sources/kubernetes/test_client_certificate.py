@@ -6,13 +6,13 @@ from datetime import timedelta
 import pytest
 import yaml
 
-from etcdscope.detect.families.kubernetes.apiserver_certificate import (
+from etcdscope.agent.sources.kubernetes.client_certificate import local_certificate_sources
+from etcdscope.core.detect.families.kubernetes.apiserver_certificate import (
     apiserver_certificate_expiring,
     apiserver_certificate_invalid,
 )
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.kubernetes.client_certificate import local_certificate_sources
 from etcdscope_lab.certificates import Authority
 
 

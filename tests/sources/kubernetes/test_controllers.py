@@ -8,11 +8,11 @@ from tests.deadline import until
 from tests.kubernetes.recorded import CONTROLLER_LEASES, NODES, RECORDED_AT, stamp
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.agent.sources.kubernetes.controllers import ControllerLeases
+from etcdscope.agent.sources.kubernetes.source import KubernetesSource
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
 from etcdscope.model.signal_kubernetes import KUBE_CONTROLLERS, KUBE_DENIED, KUBERNETES
-from etcdscope.sources.kubernetes.controllers import ControllerLeases
-from etcdscope.sources.kubernetes.source import KubernetesSource
 
 SCHEDULER, MANAGER = "kube-scheduler", "kube-controller-manager"
 

@@ -9,22 +9,22 @@ from tests.kubernetes import recorded
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 from tests.kubernetes.stacked import kubeconfig, server_context
 
-from etcdscope.kubernetes import objects
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.kubeconfig import Credentials, KubernetesSettings
-from etcdscope.model.records import replace
-from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
-from etcdscope.model.text.formatting import host
-from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, StaticPod
-from etcdscope.sources.kubernetes.discovery import (
+from etcdscope.agent.sources.kubernetes.discovery import (
     KINE_NOTICE,
     MANAGED_NOTICE,
     discover_etcd,
     discover_in_namespace,
 )
-from etcdscope.sources.kubernetes.opened import Kubernetes
-from etcdscope.sources.kubernetes.source import KubernetesSource
+from etcdscope.agent.sources.kubernetes.opened import Kubernetes
+from etcdscope.agent.sources.kubernetes.source import KubernetesSource
+from etcdscope.clients.kubernetes import objects
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.kubeconfig import Credentials, KubernetesSettings
+from etcdscope.model.records import replace
+from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
+from etcdscope.model.text.formatting import host
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, StaticPod
 from etcdscope_lab.certificates import Authority
 
 

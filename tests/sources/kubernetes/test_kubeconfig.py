@@ -15,11 +15,11 @@ import yaml
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 from tests.kubernetes.stacked import authority, server_context
 
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.identity import Identity
-from etcdscope.kubernetes.kubeconfig import (
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.identity import Identity
+from etcdscope.clients.kubernetes.kubeconfig import (
     Credentials,
     Exec,
     KubernetesSettings,

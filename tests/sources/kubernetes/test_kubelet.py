@@ -9,11 +9,11 @@ from aiohttp import web
 from tests.kubernetes.stacked import authority
 from tests.sources.kubernetes.cadvisor import BUILD, page
 
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.agent.sources.kubernetes.kubelet import KubeletAccess, KubeletSource
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
 from etcdscope.model.signal import NEIGHBOURS_UNSEEN, RESOURCE_USE
 from etcdscope.model.usage import UsageOwner
-from etcdscope.sources.kubernetes.kubelet import KubeletAccess, KubeletSource
 
 pytestmark = pytest.mark.system
 

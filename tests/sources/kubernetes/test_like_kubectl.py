@@ -21,12 +21,12 @@ from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
 from tests.kubernetes.stacked import authority, server_context
 from tests.sources.kubernetes.test_kubeconfig import _pipe, config, plugin, written
 
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.kubernetes import plugins
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.kubernetes.identity import Identity
-from etcdscope.kubernetes.kubeconfig import Credentials, flags_of_kubectl, of_files
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.clients.kubernetes import plugins
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.errors import KubernetesError
+from etcdscope.clients.kubernetes.identity import Identity
+from etcdscope.clients.kubernetes.kubeconfig import Credentials, flags_of_kubectl, of_files
 from etcdscope.model.records import replace
 
 PEM = f"-----BEGIN CERTIFICATE-----\n{'A' * 64}\n-----END CERTIFICATE-----\n"
@@ -205,7 +205,7 @@ async def test_without_a_terminal_the_plugin_is_quoted_and_run_once(
 
 LOG_IN = """
 import asyncio, fcntl, pathlib, sys, termios
-from etcdscope.kubernetes import identity, kubeconfig, plugins
+from etcdscope.clients.kubernetes import identity, kubeconfig, plugins
 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 plugins.PLUGIN_SECONDS = 0
 print(asyncio.run(identity.Identity(kubeconfig.of_files([pathlib.Path(sys.argv[1])])).headers()))

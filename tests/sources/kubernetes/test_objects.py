@@ -7,8 +7,8 @@ import msgspec
 import pytest
 from tests.kubernetes import recorded
 
-from etcdscope.kubernetes import objects
-from etcdscope.kubernetes.objects import CronObject, NodeObject, PodObject, flags
+from etcdscope.clients.kubernetes import objects
+from etcdscope.clients.kubernetes.objects import CronObject, NodeObject, PodObject, flags
 
 T = TypeVar("T")
 

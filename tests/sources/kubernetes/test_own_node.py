@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.sources.kubernetes.own_node import discover_local_etcd, is_local_cluster
+from etcdscope.agent.sources.kubernetes.own_node import discover_local_etcd, is_local_cluster
 
 KUBEADM = """
 apiVersion: v1

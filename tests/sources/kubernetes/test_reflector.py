@@ -10,11 +10,11 @@ from tests.deadline import until
 from tests.kubernetes.recorded import NAMESPACES, NODES, PODS, Object
 from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
 
-from etcdscope.kubernetes import reflector
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.kubeconfig import Credentials
-from etcdscope.kubernetes.objects import KubernetesNamespace, PodObject
-from etcdscope.kubernetes.reflector import Reflector
+from etcdscope.clients.kubernetes import reflector
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
+from etcdscope.clients.kubernetes.objects import KubernetesNamespace, PodObject
+from etcdscope.clients.kubernetes.reflector import Reflector
 from etcdscope.model.reading import Failure
 
 

@@ -6,10 +6,10 @@ from tests.kubernetes.recorded import LEASES, RECORDED_AT
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 from tests.kubernetes.stacked import renewed
 
-from etcdscope.kubernetes.client import KubernetesClient
-from etcdscope.kubernetes.kubeconfig import Credentials
+from etcdscope.agent.sources.kubernetes.source import KubernetesSource
+from etcdscope.clients.kubernetes.client import KubernetesClient
+from etcdscope.clients.kubernetes.kubeconfig import Credentials
 from etcdscope.model.signal_kubernetes import KUBE_ASKED, KUBERNETES
-from etcdscope.sources.kubernetes.source import KubernetesSource
 
 
 @pytest.mark.parametrize(

@@ -12,10 +12,9 @@ from typing import BinaryIO
 import pytest
 import pytest_asyncio
 
-from etcdscope.model.reading import Failure
-from etcdscope.sources.logs.files import FileLines
-from etcdscope.sources.logs.journald import JournaldLines
-from etcdscope.sources.logs.lines import (
+from etcdscope.agent.sources.logs.files import FileLines
+from etcdscope.agent.sources.logs.journald import JournaldLines
+from etcdscope.agent.sources.logs.lines import (
     MAX_BACKLOG_BYTES,
     MAX_LINE_BYTES,
     TAIL_BYTES,
@@ -23,7 +22,8 @@ from etcdscope.sources.logs.lines import (
     LinesError,
     Splitter,
 )
-from etcdscope.sources.logs.streams import PipedLines, PostedLines
+from etcdscope.agent.sources.logs.streams import PipedLines, PostedLines
+from etcdscope.model.reading import Failure
 
 
 async def failing(lines: FileLines | JournaldLines | PipedLines) -> LinesError:
@@ -245,7 +245,7 @@ async def test_a_unit_is_followed_and_the_child_ends_with_us(
 async def test_a_child_that_does_not_listen_is_killed(
     journalctl: Callable[[str], str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("etcdscope.sources.logs.journald._STOP_GRACE_SECONDS", 0.05)
+    monkeypatch.setattr("etcdscope.agent.sources.logs.journald._STOP_GRACE_SECONDS", 0.05)
     lines = JournaldLines("etcd", journalctl("trap '' TERM; echo ready; while :; do sleep 1; done"))
     while not await lines.batch(5.0):
         pass

@@ -8,8 +8,23 @@ from itertools import count
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.detect.facts.liveness import responds
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.agent.sources.logs.condense import (
+    BURST_EVENTS,
+    FLUSH_INTERVAL_SECONDS,
+    MAX_MERGE_GROUPS,
+    Condenser,
+)
+from etcdscope.agent.sources.logs.lines import BATCH_BYTES, MAX_LINE_BYTES, LineQueue, LinesError
+from etcdscope.agent.sources.logs.opened import (
+    MAX_POSTED_LOGS,
+    Logs,
+    LogSettings,
+    parse,
+    unique_logs,
+)
+from etcdscope.agent.sources.logs.source import PAUSE_SECONDS, LogSource
+from etcdscope.clients.etcd.errors import SettingsError
+from etcdscope.core.detect.facts.liveness import responds
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.source import SourceName
@@ -23,15 +38,6 @@ from etcdscope.model.values.logs import (
     WAL_CORRUPT,
     LogEvent,
 )
-from etcdscope.sources.logs.condense import (
-    BURST_EVENTS,
-    FLUSH_INTERVAL_SECONDS,
-    MAX_MERGE_GROUPS,
-    Condenser,
-)
-from etcdscope.sources.logs.lines import BATCH_BYTES, MAX_LINE_BYTES, LineQueue, LinesError
-from etcdscope.sources.logs.opened import MAX_POSTED_LOGS, Logs, LogSettings, parse, unique_logs
-from etcdscope.sources.logs.source import PAUSE_SECONDS, LogSource
 
 NOW = 1_795_332_700.0  # 2026-11-22T07:31:40Z
 ID = "8e9e05c52164694d"

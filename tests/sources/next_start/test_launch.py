@@ -4,12 +4,12 @@ import os
 
 import pytest
 
-from etcdscope.etcd.start_settings import StartError
-from etcdscope.sources.next_start.files import READ, FileUser, StartFiles, stamp_of
-from etcdscope.sources.next_start.launch import RunningEtcd
-from etcdscope.sources.next_start.manifest import launch_by_manifest
-from etcdscope.sources.next_start.unit import launch_by_unit
-from etcdscope.sources.procfs.unit_syntax import file_variables
+from etcdscope.agent.sources.next_start.files import READ, FileUser, StartFiles, stamp_of
+from etcdscope.agent.sources.next_start.launch import RunningEtcd
+from etcdscope.agent.sources.next_start.manifest import launch_by_manifest
+from etcdscope.agent.sources.next_start.unit import launch_by_unit
+from etcdscope.agent.sources.procfs.unit_syntax import file_variables
+from etcdscope.clients.etcd.start_settings import StartError
 
 UNIT, DROP_IN = "lib/systemd/system/etcd.service", "etc/systemd/system/etcd.service.d/a.conf"
 MANIFEST = "etc/kubernetes/manifests/etcd.yaml"

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
+from etcdscope.agent.sources.prometheus.clusters import describe_cluster
+from etcdscope.agent.sources.prometheus.grouping import group_into_clusters
+from etcdscope.agent.sources.prometheus.naming import fingerprints, with_stored_names
+from etcdscope.agent.sources.prometheus.rule_labels import advice_for_rules
+from etcdscope.agent.sources.prometheus.targets import Target
 from etcdscope.model.records import replace
-from etcdscope.sources.prometheus.clusters import describe_cluster
-from etcdscope.sources.prometheus.grouping import group_into_clusters
-from etcdscope.sources.prometheus.naming import fingerprints, with_stored_names
-from etcdscope.sources.prometheus.rule_labels import advice_for_rules
-from etcdscope.sources.prometheus.targets import Target
 
 
 def members(*instances: str, first: int = 0, **labels: str) -> list[Target]:

@@ -9,17 +9,17 @@ from random import Random
 import pytest
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
+from etcdscope.agent.monitoring.scraped import ScrapedEngine
+from etcdscope.agent.sources.prometheus.grouping import group_into_clusters
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.live import Poller
+from etcdscope.agent.sources.prometheus.roster import ClusterRoster
+from etcdscope.agent.sources.prometheus.targets import Target
+from etcdscope.clients.prometheus.client import Series
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import EventKind, Level
 from etcdscope.model.records import replace
-from etcdscope.monitoring.scraped import ScrapedEngine
-from etcdscope.prometheus.client import Series
-from etcdscope.sources.prometheus.grouping import group_into_clusters
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import Poller
-from etcdscope.sources.prometheus.roster import ClusterRoster
-from etcdscope.sources.prometheus.targets import Target
 
 pytestmark = pytest.mark.replay
 

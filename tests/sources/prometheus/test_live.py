@@ -7,20 +7,20 @@ from itertools import count, takewhile
 import pytest
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
-from etcdscope.model.reading import Failure
-from etcdscope.model.records import replace
-from etcdscope.prometheus.client import Series
-from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.sources.prometheus.clusters import ScrapedCluster
-from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import Poller
-from etcdscope.sources.prometheus.roster import (
+from etcdscope.agent.sources.prometheus.clusters import ScrapedCluster
+from etcdscope.agent.sources.prometheus.history import PrometheusHistory
+from etcdscope.agent.sources.prometheus.live import Poller
+from etcdscope.agent.sources.prometheus.roster import (
     DISCOVERY_INTERVAL_SECONDS,
     DISCOVERY_RETRY_SECONDS,
     ClusterRoster,
 )
-from etcdscope.sources.prometheus.scrapes import Scrapes
-from etcdscope.sources.prometheus.targets import Target
+from etcdscope.agent.sources.prometheus.scrapes import Scrapes
+from etcdscope.agent.sources.prometheus.targets import Target
+from etcdscope.clients.prometheus.client import Series
+from etcdscope.clients.prometheus.errors import PrometheusError
+from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 
 INTERVAL = 15.0
 NAMES = ("up", "etcd_server_has_leader", "etcd_server_is_leader")

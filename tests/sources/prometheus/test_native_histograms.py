@@ -1,5 +1,5 @@
-from etcdscope.prometheus.client import NativeBucket, NativeHistogram, Series
-from etcdscope.sources.prometheus.native_histograms import as_classic
+from etcdscope.agent.sources.prometheus.native_histograms import as_classic
+from etcdscope.clients.prometheus.client import NativeBucket, NativeHistogram, Series
 
 FSYNC = "etcd_disk_wal_fsync_duration_seconds"
 

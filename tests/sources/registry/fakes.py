@@ -4,8 +4,8 @@ import asyncio
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.mvcc import KeyMetadata, RangePage
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.mvcc import KeyMetadata, RangePage
 from etcdscope.model.reading import Failure
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from etcdscope.etcd.answers import Status
+from etcdscope.agent.sources.registry.least_busy import MemberLoad, choose_member
+from etcdscope.clients.etcd.answers import Status
 from etcdscope.model.records import replace
-from etcdscope.sources.registry.least_busy import MemberLoad, choose_member
 
 STATUS = Status("c", "a", 1, "3.5.30", 1, 1, "a", 1, 1, 1, False)
 LEADER = MemberLoad("http://a", STATUS, 0.0001)

@@ -6,18 +6,18 @@ from hypothesis import strategies as st
 from tests.sources.registry.fakes import Etcd, Time
 from tests.sources.registry.test_tally import CRD, stored
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.reading import Failure
-from etcdscope.model.values.keyspace import OTHER, KeyspaceCount
-from etcdscope.sources.registry.live import (
+from etcdscope.agent.sources.registry.live import (
     Scan,
     ScanProgress,
 )
-from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS, MAX_PAGE_GROWTH_FACTOR
-from etcdscope.sources.registry.reader.pace import ReadLimits
-from etcdscope.sources.registry.reader.resources import MAX_OTHER_RANGES
-from etcdscope.sources.registry.tally import KeyspaceTally
+from etcdscope.agent.sources.registry.reader.member import FIRST_PAGE_KEYS, MAX_PAGE_GROWTH_FACTOR
+from etcdscope.agent.sources.registry.reader.pace import ReadLimits
+from etcdscope.agent.sources.registry.reader.resources import MAX_OTHER_RANGES
+from etcdscope.agent.sources.registry.tally import KeyspaceTally
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.clients.etcd.mvcc import KeyMetadata
+from etcdscope.model.reading import Failure
+from etcdscope.model.values.keyspace import OTHER, KeyspaceCount
 
 PODS = [stored(f"/registry/pods/ns{n % 3}/p{n:04}", 1000 + n) for n in range(900)]
 REST = [

@@ -9,10 +9,10 @@ from tests.etcd.bolt.test_file import SMALL
 from tests.etcd.bolt.written import Put, Written, history
 from tests.sources.registry.recorded import agrees, expected, history_agrees, snapshot
 
-from etcdscope.etcd.bolt.file import MAX_PAGE_READ_BYTES, FileError
+from etcdscope.agent.sources.registry import offline
+from etcdscope.agent.sources.registry.offline import count_file
+from etcdscope.clients.etcd.bolt.file import MAX_PAGE_READ_BYTES, FileError
 from etcdscope.model.values.keyspace import KeyspaceCount
-from etcdscope.sources.registry import offline
-from etcdscope.sources.registry.offline import count_file
 
 QUIET = [HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
 

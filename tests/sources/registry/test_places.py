@@ -2,8 +2,8 @@
 
 import pytest
 
-from etcdscope.sources.registry import envelopes
-from etcdscope.sources.registry.places import group_and_plural, is_kubernetes_key, locate_key
+from etcdscope.agent.sources.registry import envelopes
+from etcdscope.agent.sources.registry.places import group_and_plural, is_kubernetes_key, locate_key
 
 
 @pytest.mark.parametrize(

@@ -5,10 +5,10 @@ import random
 import pytest
 from tests.sources.registry.fakes import Etcd, Time
 
-from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.sources.registry.reader import cursor, resources
-from etcdscope.sources.registry.reader.member import MemberReader
-from etcdscope.sources.registry.reader.pace import PAUSE_FACTOR, Pace, ReadLimits
+from etcdscope.agent.sources.registry.reader import cursor, resources
+from etcdscope.agent.sources.registry.reader.member import MemberReader
+from etcdscope.agent.sources.registry.reader.pace import PAUSE_FACTOR, Pace, ReadLimits
+from etcdscope.clients.etcd.mvcc import KeyMetadata
 
 NAMES = {
     "numbered": lambda n, _: b"/app/items/%09d" % n,

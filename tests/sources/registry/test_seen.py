@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from etcdscope.sources.registry.key_set import KeySet
+from etcdscope.agent.sources.registry.key_set import KeySet
 
 batches = st.lists(st.lists(st.integers(-20, 20), max_size=30), max_size=12)
 

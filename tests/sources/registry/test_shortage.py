@@ -11,11 +11,11 @@ from tests.sources.registry.test_source import NAMESPACE, member, size_of
 from tests.sources.registry.test_tally import stored
 from tests.virtual_time import VirtualClock, VirtualLoop
 
+from etcdscope.agent.sources.registry.shortage import EXTRA_BYTES, LAST_PAUSE_SECONDS
+from etcdscope.agent.sources.registry.source import FIRST_SCAN_DELAY_SECONDS, RegistrySource
 from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.signal import DB_IN_USE_BYTES, KEYS
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
-from etcdscope.sources.registry.shortage import EXTRA_BYTES, LAST_PAUSE_SECONDS
-from etcdscope.sources.registry.source import FIRST_SCAN_DELAY_SECONDS, RegistrySource
 
 MIB = 2**20
 FULL = Finding(CLUSTER, Severity.CRITICAL, "", (), detector="quota-exhausted")

@@ -12,7 +12,15 @@ from tests.sources.registry.test_live import PODS
 from tests.sources.registry.test_tally import stored
 from tests.virtual_time import VirtualClock, VirtualLoop
 
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.agent.sources.registry.changes.members import member_to_read
+from etcdscope.agent.sources.registry.source import (
+    FIRST_SCAN_DELAY_SECONDS,
+    RETRY_SECONDS,
+    SCAN_INTERVAL_SECONDS,
+    RegistrySource,
+    least_busy,
+)
+from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -26,14 +34,6 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import DAY_SECONDS, REGISTRY_ENDPOINT, CountHistory
-from etcdscope.sources.registry.changes.members import member_to_read
-from etcdscope.sources.registry.source import (
-    FIRST_SCAN_DELAY_SECONDS,
-    RETRY_SECONDS,
-    SCAN_INTERVAL_SECONDS,
-    RegistrySource,
-    least_busy,
-)
 
 NAMESPACE = stored("/registry/namespaces/default")
 SECRET = stored("/registry/secrets/a/password", 5000)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from etcdscope.etcd.mvcc import KeyMetadata
+from etcdscope.agent.sources.registry import tally as room
+from etcdscope.agent.sources.registry.tally import TOP_KEYS, KeyspaceTally
+from etcdscope.clients.etcd.mvcc import KeyMetadata
 from etcdscope.model.values.keyspace import OTHER, KeyspaceCount, Orphan
-from etcdscope.sources.registry import tally as room
-from etcdscope.sources.registry.tally import TOP_KEYS, KeyspaceTally
 
 NAMESPACE = "/registry/namespaces/default"
 CRD = "/registry/apiextensions.k8s.io/customresourcedefinitions/"

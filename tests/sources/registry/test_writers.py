@@ -8,18 +8,18 @@ from tests.detect.windows import window
 from tests.sources.registry.test_source import WELL
 from tests.virtual_time import VirtualClock, VirtualLoop
 
-from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.finding import CLUSTER, Finding, Severity
-from etcdscope.model.reading import Failure
-from etcdscope.model.records import replace
-from etcdscope.model.signal import PUT_BYTES
-from etcdscope.model.timeseries.series import NO_POINTS
-from etcdscope.sources.registry.changes.writers import (
+from etcdscope.agent.sources.registry.changes.writers import (
     FAILURE_PAUSE_SECONDS,
     SURGE_PAUSE_SECONDS,
     WARNING_PAUSE_SECONDS,
     WritersSource,
 )
+from etcdscope.clients.etcd.errors import EtcdError
+from etcdscope.model.finding import CLUSTER, Finding, Severity
+from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
+from etcdscope.model.signal import PUT_BYTES
+from etcdscope.model.timeseries.series import NO_POINTS
 
 NEAR = Finding(CLUSTER, Severity.WARNING, "", (), detector="quota-near")
 NOTE = Finding(CLUSTER, Severity.INFO, "", (), detector="registry-growing")

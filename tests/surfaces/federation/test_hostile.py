@@ -9,9 +9,9 @@ import aiohttp
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.surfaces.federation.agent import RemoteAgent, parsed, whole
-from etcdscope.surfaces.federation.metrics import merged
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.ui.federation.agent import RemoteAgent, parsed, whole
+from etcdscope.ui.federation.metrics import merged
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 
@@ -41,7 +41,7 @@ async def answering(head: bytes, rest: Iterable[bytes]) -> AsyncIterator[RemoteA
 @pytest.mark.exhaustive
 async def test_an_answer_in_chunks_of_one_byte_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     # A busy machine may give this test less of a core than an agent may take.
-    monkeypatch.setattr("etcdscope.surfaces.federation.agent.MOST_SHARE", 0.001)
+    monkeypatch.setattr("etcdscope.ui.federation.agent.MOST_SHARE", 0.001)
 
     async with (
         answering(CHUNKED, repeat(b"1\r\nx\r\n" * 5_000)) as agent,

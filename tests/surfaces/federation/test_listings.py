@@ -11,14 +11,14 @@ from tests.surfaces.federation.test_server import Front
 from tests.surfaces.states import AT
 from tests.surfaces.test_web import state
 
-from etcdscope.app.agent_address import AgentAddress
+from etcdscope.agent.wiring.agent_address import AgentAddress
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.control import AgentControl
-from etcdscope.surfaces.web.server import serving
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.web.control import AgentControl
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import serving
 
 SLOW, LOST = incident(1, opened_at=AT), incident(2, opened_at=AT, severity=Severity.CRITICAL)
 PAST = closed(incident(3, opened_at=AT - 600), AT - 300)

@@ -2,7 +2,7 @@
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from etcdscope.surfaces.federation.metrics import merged
+from etcdscope.ui.federation.metrics import merged
 
 OF_ONE = b"""# HELP lag_seconds How late.
 # TYPE lag_seconds gauge

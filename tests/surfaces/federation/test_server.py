@@ -13,14 +13,14 @@ import pytest
 from tests.deadline import HANG_S
 from tests.surfaces.states import AT, LEADER_DOWN, event, healthy
 
-from etcdscope.app.agent_address import AgentAddress
-from etcdscope.diagnose.step import State
+from etcdscope.agent.wiring.agent_address import AgentAddress
+from etcdscope.core.diagnose.step import State
 from etcdscope.model.incident import EventKind
 from etcdscope.model.timeseries.window import Window
-from etcdscope.surfaces.federation.agent import RemoteAgent
-from etcdscope.surfaces.federation.server import serving_agents
-from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.server import Publish, serving
+from etcdscope.ui.federation.agent import RemoteAgent
+from etcdscope.ui.federation.server import serving_agents
+from etcdscope.ui.web.handle import ClusterHandle
+from etcdscope.ui.web.server import Publish, serving
 
 CALM = State((), verdict=healthy(), window=Window(now=AT))
 OPENED = event(EventKind.OPENED, AT, incident=LEADER_DOWN)

@@ -12,14 +12,14 @@ import pytest
 from tests.etcd.logs.recorded import FOLDER
 from tests.surfaces.conftest import Shows
 
-from etcdscope.app.saved_logs import add_files
 from etcdscope.cli import main
-from etcdscope.etcd.logs.reader import LineTally
+from etcdscope.clients.etcd.logs.reader import LineTally
 from etcdscope.model.values.logs import WAL_CORRUPT, LogEvent
-from etcdscope.sources.logs import offline
-from etcdscope.surfaces.logs.digest import GAP, MOST_CLIENTS, MOST_EPISODES, LogDigest
-from etcdscope.surfaces.logs.objects import UnknownObject, objects, schema
-from etcdscope.surfaces.logs.text import MOST_ROWS, logs, sentence
+from etcdscope.tools.logs import offline
+from etcdscope.tools.logs.command import add_files
+from etcdscope.tools.logs.digest import GAP, MOST_CLIENTS, MOST_EPISODES, LogDigest
+from etcdscope.tools.logs.objects import UnknownObject, objects, schema
+from etcdscope.tools.logs.text import MOST_ROWS, logs, sentence
 
 AT = 1_795_332_600.0
 

@@ -13,17 +13,17 @@ from jsonschema import Draft202012Validator
 from tests.sources.registry.recorded import expected, snapshot
 from tests.surfaces.registry.states import COUNTED, EMPTY, FILE, LATER, LIVE, PARTIAL, cell
 
+from etcdscope.agent.sources.registry.offline import count_file
 from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 from etcdscope.model.values.keyspace_change import difference
-from etcdscope.sources.registry.offline import count_file
-from etcdscope.surfaces.registry.objects import (
+from etcdscope.tools.registry.objects import (
     count_of,
     diff_object,
     registry_object,
     schema,
 )
-from etcdscope.surfaces.registry.table import COLUMNS, table
-from etcdscope.surfaces.registry.treemap import MOST_NAMESPACES, MOST_RESOURCES, Tile, treemap
+from etcdscope.tools.registry.table import COLUMNS, table
+from etcdscope.tools.registry.treemap import MOST_NAMESPACES, MOST_RESOURCES, Tile, treemap
 
 ONE = Draft202012Validator(schema()["registry.schema.json"])
 TWO = Draft202012Validator(schema()["registry-diff.schema.json"])

@@ -18,8 +18,8 @@ from tests.surfaces.registry.states import (
 from etcdscope.model.records import replace
 from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 from etcdscope.model.values.keyspace_change import difference
-from etcdscope.surfaces.registry.sentences import growth, headline
-from etcdscope.surfaces.registry.text import diff, registry
+from etcdscope.tools.registry.sentences import growth, headline
+from etcdscope.tools.registry.text import diff, registry
 
 CASES = {"live": LIVE, "file": FILE, "partial": PARTIAL, "counted": COUNTED, "empty": EMPTY}
 

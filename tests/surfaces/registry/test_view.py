@@ -14,8 +14,8 @@ from etcdscope.model.signal import DB_IN_USE_BYTES, REGISTRY
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, Cell, CountHistory, KeyspaceCount
-from etcdscope.surfaces.registry.objects import schema
-from etcdscope.surfaces.registry.view import NotCounted, compared, counts_of, latest, present, tree
+from etcdscope.tools.registry.objects import schema
+from etcdscope.tools.registry.view import NotCounted, compared, counts_of, latest, present, tree
 
 HOUR = 3600.0
 

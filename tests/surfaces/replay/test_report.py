@@ -6,9 +6,9 @@ from rich.text import Text
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.values.alert import FiredAlert
-from etcdscope.surfaces.replay.page import page
-from etcdscope.surfaces.replay.report import ClusterReport
-from etcdscope.surfaces.replay.text import text
+from etcdscope.tools.replay.page import page
+from etcdscope.tools.replay.report import ClusterReport
+from etcdscope.tools.replay.text import text
 
 
 def incident(cause: str, since: float, until: float, severity: Severity) -> Incident:

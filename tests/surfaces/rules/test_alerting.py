@@ -10,16 +10,16 @@ import rjsonnet
 import yaml
 
 from etcdscope.cli import main
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.reference import rules
-from etcdscope.surfaces.explain import explain
-from etcdscope.surfaces.rules.alerting import (
+from etcdscope.core.detect.catalog import DETECTORS
+from etcdscope.core.reference import rules
+from etcdscope.tools.explain import explain
+from etcdscope.tools.rules.alerting import (
     RuleSettings,
     alert_name,
     alerting_rules,
     inhibitions,
 )
-from etcdscope.surfaces.rules.formats import Format, formatted
+from etcdscope.tools.rules.formats import Format, formatted
 from etcdscope_lab.programs import find
 
 MEMBERS = ("a", "b", "c")
@@ -252,7 +252,7 @@ def test_the_outage_of_a_program_beside_etcd_is_no_alert(tmp_path):
     jobs = ("etcdscope", "monitoring/etcdscope-prod", "garden-etcd-backup", "etcd-operator")
     stopped = {f'up{{job="{job}", instance="x:80"}}': "1x5 0x30" for job in jobs}
 
-    evaluate(cluster({}, job="etcdscope/etcd") | stopped, 25, [], tmp_path)
+    evaluate(cluster({}, job="etcdscope/clients/etcd") | stopped, 25, [], tmp_path)
 
 
 @pytest.mark.system

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from etcdscope.cli import main
-from etcdscope.surfaces.rules.alerting import RuleSettings
-from etcdscope.surfaces.rules.audit import audit
-from etcdscope.surfaces.rules.foreign import ForeignRule, read
-from etcdscope.surfaces.rules.formats import formatted
+from etcdscope.tools.rules.alerting import RuleSettings
+from etcdscope.tools.rules.audit import audit
+from etcdscope.tools.rules.foreign import ForeignRule, read
+from etcdscope.tools.rules.formats import formatted
 
 ETCD = 'job=~".*etcd.*"'
 

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from etcdscope.cli import main
-from etcdscope.surfaces.rules.foreign import ForeignRule, read
+from etcdscope.tools.rules.foreign import ForeignRule, read
 
 
 def groups(*names):

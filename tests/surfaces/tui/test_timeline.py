@@ -1,7 +1,7 @@
 """The past that `top` remembers."""
 
-from etcdscope.diagnose.step import State, step
-from etcdscope.surfaces.tui.timeline import Timeline
+from etcdscope.core.diagnose.step import State, step
+from etcdscope.ui.top.timeline import Timeline
 
 
 def test_the_past_stays_in_order_after_the_clock_was_set_back():

@@ -20,12 +20,12 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.model.values.keyspace_change import difference
-from etcdscope.surfaces.registry.objects import diff_object, registry_object
-from etcdscope.surfaces.tui.app import Top, show
-from etcdscope.surfaces.tui.detail_screens import IncidentScreen
-from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
-from etcdscope.surfaces.tui.rows import Rows
-from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
+from etcdscope.tools.registry.objects import diff_object, registry_object
+from etcdscope.ui.top.app import Top, show
+from etcdscope.ui.top.detail_screens import IncidentScreen
+from etcdscope.ui.top.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
+from etcdscope.ui.top.rows import Rows
+from etcdscope.ui.top.timeline import ClusterSnapshot, Timeline
 
 SMALL, LARGE = (80, 24), (200, 60)
 

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 from tests.surfaces import states
 
+from etcdscope.agent.views.shapes import TrafficObject
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import EventKind, Incident, MemberState, Verdict
 from etcdscope.model.records import replace
-from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
-from etcdscope.surfaces.view.shapes import TrafficObject
+from etcdscope.ui.top.timeline import ClusterSnapshot, Timeline
 
 AT = states.AT
 TRAFFIC = TrafficObject(

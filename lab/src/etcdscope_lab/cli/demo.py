@@ -10,14 +10,14 @@ from cyclopts import Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.flags.access import Output
 from etcdscope.cli.process.running import run
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from rich.console import Console
 
-    from etcdscope.monitoring.fleet import Publish
+    from etcdscope.agent.monitoring.fleet import Publish
     from etcdscope_lab.demo import Demo
     from etcdscope_lab.tour import ShowCaption, StopResult, TourStop, TourTiming
 
@@ -51,7 +51,7 @@ def demo(
 
     In a terminal, the cluster and its web UI then stay up until Ctrl-C.
     """
-    from etcdscope.surfaces.console import open_console, print_lines
+    from etcdscope.output.terminal.console import open_console, print_lines
     from etcdscope_lab.tour import FAST, SLOW
     from etcdscope_lab.tour_text import summary
 
@@ -138,8 +138,8 @@ async def _show(console: "Console", wanted: _Wanted, *, lines: bool) -> None:
 
 
 def _in_lines(console: "Console", wanted: _Wanted) -> "Demo":
-    from etcdscope.surfaces.console import print_lines, width_of
-    from etcdscope.surfaces.text import EventPrinter
+    from etcdscope.output.terminal.console import print_lines, width_of
+    from etcdscope.output.terminal.text import EventPrinter
     from etcdscope_lab.tour_text import caption
 
     printer = EventPrinter()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 from cyclopts import Parameter
 
 from etcdscope.cli.flags.access import Output
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope_lab.platforms import PLATFORMS
 from etcdscope_lab.spec import Distance, LabSpec, LoadSpec, Rights, StatusVersion
 
@@ -167,7 +167,7 @@ def faults(*, json: Json = False, output: Output = Output()) -> int:
 
         _print(fault_objects(kinds))
         return 0
-    from etcdscope.surfaces.console import open_console, print_lines, width_of
+    from etcdscope.output.terminal.console import open_console, print_lines, width_of
     from etcdscope_lab.text import fault_lines
 
     console = open_console(colour=output.color)
@@ -179,7 +179,7 @@ def _show(status: "LabStatus", output: Output, *, json: bool) -> int:
     if json:
         _print(status)
         return 0
-    from etcdscope.surfaces.console import open_console, print_lines, width_of
+    from etcdscope.output.terminal.console import open_console, print_lines, width_of
     from etcdscope_lab.text import status_lines
 
     console = open_console(colour=output.color)

@@ -50,7 +50,7 @@ def read_acceptances(tables: Mapping[str, Table]) -> dict[str, Acceptance]:
 
 
 def _read(name: str, table: Table, earlier_matchers: int) -> Acceptance:
-    from etcdscope.sinks.matchers import MAX_MATCHERS, parse_matchers
+    from etcdscope.agent.sinks.matchers import MAX_MATCHERS, parse_matchers
 
     where = (ACCEPT, name)
     known(table, AcceptOptions, where=where)

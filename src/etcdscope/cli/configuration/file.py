@@ -32,7 +32,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 
 if TYPE_CHECKING:
-    from etcdscope.sinks.silences import Silence
+    from etcdscope.agent.sinks.silences import Silence
 
 SECTIONS: Final = (
     "agent",

@@ -24,7 +24,7 @@ from etcdscope.inputs.urls import base_url
 from etcdscope.model.text.printable import one_line
 
 if TYPE_CHECKING:
-    from etcdscope.sinks.matchers import LabelMatcher
+    from etcdscope.agent.sinks.matchers import LabelMatcher
 
 FILE_SD: Final = "file-sd"
 MAX_TARGETS: Final = 20_000
@@ -111,8 +111,8 @@ class FileSource:
         return clusters
 
     def _groups_in(self, text: str, path: str) -> Iterator[tuple[str, DiscoveredCluster]]:
+        from etcdscope.agent.sinks.matchers import BUILT_IN_LABELS, all_match
         from etcdscope.inputs.target_groups import parse_target_groups
-        from etcdscope.sinks.matchers import BUILT_IN_LABELS, all_match
 
         groups = parse_target_groups(text, path)
         if sum(len(group.targets or ()) for group in groups) > MAX_TARGETS:
@@ -154,7 +154,7 @@ class FileSource:
 
 def read_source(name: str, table: Table) -> FileSource:
     """Errors: WrongKeyError."""
-    from etcdscope.sinks.matchers import parse_matchers
+    from etcdscope.agent.sinks.matchers import parse_matchers
 
     where = (FILE_SD, name)
     own_keys = tuple(key_of(one.name) for one in fields(FileSdOptions))

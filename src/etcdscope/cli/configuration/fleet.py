@@ -15,7 +15,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
-    from etcdscope.app.settings import Settings
+    from etcdscope.agent.wiring.settings import Settings
 
 # Every other flag has an address, a credential or a file of one cluster.
 _FOR_ALL_CONTEXTS: Final = frozenset({
@@ -35,7 +35,7 @@ class NamedClusters:
         """Read the files that the cluster needs, which may block. Errors: SettingsError."""
         settings = settings_in_fleet(name, self.clusters[name], self.file)
         if settings.kubernetes:
-            from etcdscope.kubernetes.kubeconfig import credentials
+            from etcdscope.clients.kubernetes.kubeconfig import credentials
 
             credentials(settings.kubernetes).authority()
             # A plugin that waits at the terminal would keep those of all other clusters waiting.
@@ -70,7 +70,7 @@ def fleet_of(
 
 
 def _contexts(flags: Cluster, file: Configuration) -> NamedClusters:
-    from etcdscope.kubernetes.kubeconfig import context_names
+    from etcdscope.clients.kubernetes.kubeconfig import context_names
 
     names = context_names(flags.kubeconfig.expanduser() if flags.kubeconfig else None)
     return NamedClusters({name: replace(flags, context=name) for name in names}, file)

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from etcdscope.app.settings import Settings
+from etcdscope.agent.wiring.settings import Settings
 from etcdscope.cli.configuration.discovery import Discovery
 from etcdscope.cli.configuration.file import Configuration
 from etcdscope.cli.configuration.renames import ClusterIdentity, identify

@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from etcdscope.model.finding import Severity
-from etcdscope.sinks.matchers import (
+from etcdscope.agent.sinks.matchers import (
     BUILT_IN_LABELS,
     CAUSE_LABELS,
     LabelMatcher,
     all_match,
 )
+from etcdscope.model.finding import Severity
 
 
 class KnownCluster(Struct, frozen=True):
@@ -84,7 +84,7 @@ def _cluster_warnings(
 def _cause_warnings(
     matchers: Sequence[LabelMatcher], clusters: Sequence[KnownCluster]
 ) -> list[str]:
-    from etcdscope.detect.catalog import DETECTORS
+    from etcdscope.core.detect.catalog import DETECTORS
 
     causes, names = {detector.id for detector in DETECTORS}, {one.name for one in clusters}
     warnings = [

@@ -15,7 +15,7 @@ from etcdscope.cli.flags.access import CaCert, Cert, Cluster, Insecure, Key
 from etcdscope.cli.flags.periods import period_end
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import notice
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.urls import without_invisible
@@ -24,9 +24,9 @@ from etcdscope.model.records import replace
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from etcdscope.agent.wiring.settings import PrometheusSettings, Settings
     from etcdscope.app.scraped import Progress
-    from etcdscope.app.settings import PrometheusSettings, Settings
-    from etcdscope.etcd.settings import Security
+    from etcdscope.clients.etcd.settings import Security
 
 PROMETHEUS = Group("Prometheus", sort_key=12)
 LAST = "12h"
@@ -68,9 +68,9 @@ class Prometheus:
 
     def settings(self, security: "Security", file: Configuration) -> "PrometheusSettings":
         """Call it only if --prometheus is given."""
-        from etcdscope.app.settings import PrometheusSettings
-        from etcdscope.prometheus.client import PrometheusAccess, checked_url
-        from etcdscope.sources.prometheus.selectors import Scope
+        from etcdscope.agent.sources.prometheus.selectors import Scope
+        from etcdscope.agent.wiring.settings import PrometheusSettings
+        from etcdscope.clients.prometheus.client import PrometheusAccess, checked_url
 
         url = checked_url("--prometheus", without_invisible(self.prometheus or ""))
         access = PrometheusAccess(url, security, self.tenant, self.prometheus_token_file)
@@ -98,7 +98,7 @@ class Login:
     insecure_skip_tls_verify: Insecure = None
 
     def security(self) -> "Security":
-        from etcdscope.etcd.settings import access_from
+        from etcdscope.clients.etcd.settings import access_from
 
         values = {
             "cacert": self.cacert,
@@ -128,7 +128,7 @@ def through(
     if not prometheus.prometheus:
         return sharded(settings, shard)
     from etcdscope.app.scraped_settings import discovered
-    from etcdscope.etcd.settings import access_from
+    from etcdscope.clients.etcd.settings import access_from
 
     if stray := sorted(cluster.given.keys() - _FOR_PROMETHEUS):
         flag = stray[0].replace("_", "-")

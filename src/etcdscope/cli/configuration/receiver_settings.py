@@ -8,6 +8,16 @@ from typing import Annotated, Any, Final
 
 from cyclopts import Group, Parameter
 
+from etcdscope.agent.sinks.matchers import (
+    MAX_MATCHERS,
+    parse_matchers,
+)
+from etcdscope.agent.sinks.named import NamedReceiver
+from etcdscope.agent.sinks.receivers import ReceiverOptions, receivers
+from etcdscope.agent.sinks.receivers.heartbeat import HeartbeatOptions
+from etcdscope.agent.sinks.receivers.notify_after import NotifyAfterOptions
+from etcdscope.agent.sinks.receivers.remote_write import RemoteWriteOptions
+from etcdscope.agent.sinks.receivers.repeat import RepeatOptions
 from etcdscope.cli.configuration.file import AGENT, Configuration
 from etcdscope.cli.configuration.tables import (
     Options,
@@ -22,16 +32,6 @@ from etcdscope.cli.configuration.tables import (
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.matchers import (
-    MAX_MATCHERS,
-    parse_matchers,
-)
-from etcdscope.sinks.named import NamedReceiver
-from etcdscope.sinks.receivers import ReceiverOptions, receivers
-from etcdscope.sinks.receivers.heartbeat import HeartbeatOptions
-from etcdscope.sinks.receivers.notify_after import NotifyAfterOptions
-from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
-from etcdscope.sinks.receivers.repeat import RepeatOptions
 
 RECEIVERS: Final = Group("Receivers", sort_key=5)
 # Each is a dataclass and a ``ReceiverOptions``, which no annotation can say.

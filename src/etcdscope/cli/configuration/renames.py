@@ -6,10 +6,10 @@ from itertools import chain, count
 
 from msgspec import Struct
 
+from etcdscope.agent.store.persisted import REUSED_NAME_MARK
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.inputs.urls import base_url
 from etcdscope.model.records import replace
-from etcdscope.store.persisted import REUSED_NAME_MARK
 
 
 class ClusterIdentity(Struct, frozen=True):

@@ -12,7 +12,7 @@ from etcdscope.cli.configuration.clusters import has_address
 from etcdscope.cli.configuration.file import Configuration, read
 from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.recurring import recurring_time
 from etcdscope.inputs.urls import base_url, without_invisible
@@ -21,11 +21,11 @@ from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.redact import masked_url
 
 if TYPE_CHECKING:
-    from etcdscope.app.settings import PrometheusSettings, Settings
-    from etcdscope.etcd.settings import Access
-    from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+    from etcdscope.agent.sources.logs.opened import LogSettings
+    from etcdscope.agent.wiring.settings import PrometheusSettings, Settings
+    from etcdscope.clients.etcd.settings import Access
+    from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
     from etcdscope.model.finding import Limits
-    from etcdscope.sources.logs.opened import LogSettings
 
 Notices = tuple[str, ...]
 _ADDRESS_VARIABLES = ("ETCDCTL_ENDPOINTS", "ETCDCTL_DISCOVERY_SRV")
@@ -78,7 +78,7 @@ def only(flags: Cluster, file: Configuration) -> tuple[str, Cluster]:
 
 def access_of(one: Cluster, environ: Mapping[str, str] = os.environ) -> "tuple[Access, Notices]":
     """Return how to connect to a cluster; prompt for a missing password on a terminal."""
-    from etcdscope.etcd.settings import access_from, repeats_exported_user
+    from etcdscope.clients.etcd.settings import access_from, repeats_exported_user
 
     said = one.etcdctl()
     user = said.get("user") or environ.get("ETCDCTL_USER", "")
@@ -199,8 +199,8 @@ def _filed(name: str, one: Cluster, file: Configuration) -> "Settings":
 
 def _unusable(name: str, file: Configuration, error: str) -> "Settings":
     """A discovered cluster may appear before its certificate, which must not stop the others."""
-    from etcdscope.app.settings import Settings
-    from etcdscope.etcd.settings import Access
+    from etcdscope.agent.wiring.settings import Settings
+    from etcdscope.clients.etcd.settings import Access
 
     labels, limits = file.clusters[name].labels or {}, limits_of(file, name)
     return Settings(
@@ -216,7 +216,7 @@ def _unusable(name: str, file: Configuration, error: str) -> "Settings":
 def _settings(
     name: str, one: Cluster, file: Configuration, environ: Mapping[str, str]
 ) -> "tuple[Settings, Notices]":
-    from etcdscope.app.settings import Settings
+    from etcdscope.agent.wiring.settings import Settings
 
     variables = [name for name in _ADDRESS_VARIABLES if environ.get(name)]
     ignored: Notices = ()
@@ -256,7 +256,7 @@ def platform_of(one: Cluster) -> str:
     """Return the platform that the user has named, if any. Errors: SettingsError."""
     if not one.runs_in:
         return ""
-    from etcdscope.reference import not_a_place
+    from etcdscope.core.reference import not_a_place
 
     if reason := not_a_place(one.runs_in.lower()):
         raise SettingsError(f"--runs-in {reason}")
@@ -282,7 +282,7 @@ def target_of(one: Cluster) -> float | None:
 def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
     if not one.uses_kubernetes:
         return None
-    from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+    from etcdscope.clients.kubernetes.kubeconfig import KubernetesSettings
 
     return KubernetesSettings(
         kubeconfig=one.kubeconfig.expanduser() if one.kubeconfig else None,
@@ -322,6 +322,6 @@ def _node_exporter(word: str) -> tuple[str, str]:
 def _logs(said: Sequence[str]) -> "tuple[LogSettings, ...]":
     if not said:
         return ()
-    from etcdscope.sources.logs.opened import parse, unique_logs
+    from etcdscope.agent.sources.logs.opened import parse, unique_logs
 
     return unique_logs([parse(text) for text in said])

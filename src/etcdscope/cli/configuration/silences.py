@@ -7,7 +7,7 @@ from etcdscope.cli.configuration.tables import Table, at_key, known, options
 from etcdscope.inputs.errors import SettingsError
 
 if TYPE_CHECKING:
-    from etcdscope.sinks.silences import Silence
+    from etcdscope.agent.sinks.silences import Silence
 
 SILENCES: Final = "silences"
 
@@ -28,15 +28,15 @@ class SilenceOptions:
 
 def read_silence(name: str, table: Table) -> "Silence":
     """Errors: WrongKeyError."""
-    from etcdscope.inputs.weekly_windows import parse_days_and_times, parse_regional_zone
-    from etcdscope.sinks.matchers import parse_matchers
-    from etcdscope.sinks.silences import (
+    from etcdscope.agent.sinks.matchers import parse_matchers
+    from etcdscope.agent.sinks.silences import (
         CONFIGURED_PREFIX,
         NO_END,
         Silence,
         SilenceWindows,
         require_value,
     )
+    from etcdscope.inputs.weekly_windows import parse_days_and_times, parse_regional_zone
 
     known(table, SilenceOptions, where=(SILENCES, name))
     given = options(table, SilenceOptions, (SILENCES, name))

@@ -48,7 +48,7 @@ def unit_of(cause: str, name: str) -> Unit | None:
 
 @cache
 def default_thresholds() -> Thresholds:
-    from etcdscope.detect.catalog import DETECTORS
+    from etcdscope.core.detect.catalog import DETECTORS
 
     return {detector.id: detector.limits.values for detector in DETECTORS}
 

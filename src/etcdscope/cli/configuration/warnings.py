@@ -6,19 +6,19 @@ import tomllib
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from etcdscope.agent.sinks.deliver import ReceiverQueue
+from etcdscope.agent.sinks.matchers import BUILT_IN_LABELS, LabelMatcher, selects_cluster
+from etcdscope.agent.sinks.named import NamedReceiver
+from etcdscope.agent.sinks.receivers import ReceiverOptions
 from etcdscope.cli.configuration.file import Configuration
 from etcdscope.cli.configuration.file_sd import FILE_SD
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.configuration.tables import Keys
 from etcdscope.cli.configuration.thresholds import threshold_warnings
-from etcdscope.diagnose.causes import PAST_EVENTS
+from etcdscope.core.diagnose.causes import PAST_EVENTS
 from etcdscope.model.finding import Severity
 from etcdscope.model.public.reshaping import moment
 from etcdscope.runtime.clock import SystemClock
-from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.matchers import BUILT_IN_LABELS, LabelMatcher, selects_cluster
-from etcdscope.sinks.named import NamedReceiver
-from etcdscope.sinks.receivers import ReceiverOptions
 
 # The placeholders of shells, Kubernetes, and templates such as Helm's or Ansible's.
 PLACEHOLDER: Final = re.compile(

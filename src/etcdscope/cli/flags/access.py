@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from rich.text import Text
 
-    from etcdscope.kubernetes.kubeconfig import Impersonation
+    from etcdscope.clients.kubernetes.kubeconfig import Impersonation
 
 CONFIGURATION = Group("Configuration file", sort_key=9)
 CLUSTER = Group("Cluster, as in etcdctl", sort_key=10)
@@ -283,7 +283,7 @@ class Cluster:
 
     @property
     def impersonation(self) -> "Impersonation":
-        from etcdscope.kubernetes.kubeconfig import Impersonation
+        from etcdscope.clients.kubernetes.kubeconfig import Impersonation
 
         return Impersonation(self.as_user or "", tuple(self.as_group or ()), self.as_uid or "")
 

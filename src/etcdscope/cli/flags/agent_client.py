@@ -16,8 +16,8 @@ from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.printable import truncate_middle
 
 if TYPE_CHECKING:
-    from etcdscope.surfaces.federation.agent import RemoteAgent
-    from etcdscope.surfaces.view.shapes import SummaryObject
+    from etcdscope.agent.views.shapes import SummaryObject
+    from etcdscope.ui.federation.agent import RemoteAgent
 
 Response = TypeVar("Response")
 DEFAULT_LISTEN: Final = "127.0.0.1:2390"
@@ -65,8 +65,8 @@ class AgentFlags:
         self, seconds: float = TIMEOUT_SECONDS, *, write: bool = False
     ) -> AsyncIterator["RemoteAgent"]:
         """Yield a client whose calls may each take this long. Errors: ``SettingsError``."""
-        from etcdscope.app.agent_address import AgentAddress
-        from etcdscope.surfaces.federation.agent import RemoteAgent
+        from etcdscope.agent.wiring.agent_address import AgentAddress
+        from etcdscope.ui.federation.agent import RemoteAgent
 
         url, token = self.url(), self.token(write=write)
         option = (

@@ -12,7 +12,7 @@ from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.urls import without_invisible
 
 if TYPE_CHECKING:
-    from etcdscope.backup.location import BackupLocation
+    from etcdscope.tools.backup.location import BackupLocation
 
 InstanceRole = Annotated[
     bool,
@@ -25,8 +25,8 @@ InstanceRole = Annotated[
 
 
 def location_of(text: str, *, instance_role: bool) -> "BackupLocation":
-    from etcdscope.backup.directory import BackupDirectory
-    from etcdscope.backup.s3_settings import s3_settings
+    from etcdscope.tools.backup.directory import BackupDirectory
+    from etcdscope.tools.backup.s3_settings import s3_settings
 
     if not text:
         raise SettingsError("The backup location is empty; write . for the current directory.")
@@ -35,6 +35,6 @@ def location_of(text: str, *, instance_role: bool) -> "BackupLocation":
     settings = s3_settings(without_invisible(text), os.environ, instance_role=instance_role)
     if find_spec("obstore") is None:
         raise missing_extra("s3", "S3")
-    from etcdscope.backup.s3 import BackupBucket
+    from etcdscope.tools.backup.s3 import BackupBucket
 
     return BackupBucket(settings)

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli.flags.access import KUBERNETES
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.clients.etcd.errors import SettingsError
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
-    from etcdscope.app.settings import Settings
+    from etcdscope.agent.wiring.settings import Settings
 
 
 @Parameter(name="*", group=KUBERNETES, negative=())

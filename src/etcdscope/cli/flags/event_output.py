@@ -8,8 +8,8 @@ from etcdscope.cli.terminal.output import write_json
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from etcdscope.agent.monitoring.fleet import Publish, PublishFactory
     from etcdscope.model.incident import Event
-    from etcdscope.monitoring.fleet import Publish, PublishFactory
 
     Write = Callable[[Sequence[Event], str], None]
 
@@ -32,7 +32,7 @@ def _json_printer() -> "Write":
 
 
 def _text_printer(output: Output) -> "Write":
-    from etcdscope.surfaces.text import EventPrinter
+    from etcdscope.output.terminal.text import EventPrinter
 
     printer = EventPrinter()
     return lambda events, name: output.write(lambda width: printer.lines(events, width, name))

@@ -8,7 +8,7 @@ from cyclopts import Group, Parameter
 
 from etcdscope.cli.flags.access import CLUSTER, KUBERNETES, Cluster
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.commands.key_selection import KeySelection
+from etcdscope.model.changes.selection import KeySelection
 
 
 @Parameter(name="*", group=Group("Selection", sort_key=5), negative=())

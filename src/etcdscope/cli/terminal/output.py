@@ -16,7 +16,7 @@ Colour = Literal["auto", "always", "never"]
 
 def write(lines: "Callable[[int | None], Iterable[Text]]", colour: Colour = "auto") -> None:
     """Print lines, which are given the terminal's width; None for a pipe or a file."""
-    from etcdscope.surfaces.console import open_console, print_lines, width_of
+    from etcdscope.output.terminal.console import open_console, print_lines, width_of
 
     console = open_console(colour=colour)
     print_lines(console, lines(width_of(console)))

@@ -8,7 +8,7 @@ class Code(Struct, frozen=True):
 
     ``metric``: its name in the label ``grpc_code``.
     ``at_fault``: "server" or "client", or "usual" if it occurs in normal traffic.
-    ``brief``: its meaning as a short phrase. ``reference/codes.toml`` has the full text.
+    ``brief``: its meaning as a short phrase. ``core/reference/codes.toml`` has the full text.
     """
 
     number: int

@@ -1,6 +1,6 @@
 """Detects the platform that runs etcd from characteristic paths and version strings.
 
-The platform names match ``reference/places.toml``, which has the commands for each platform.
+The platform names match ``core/reference/places.toml``, which has the commands for each platform.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -101,7 +101,7 @@ class Window(Struct, frozen=True):
     ``interval``: the Prometheus scrape interval in seconds, or 0 if members are polled directly.
     ``unknown_since``: since when there has been neither evidence of health nor an incident.
     ``grace``: how long gracefully stopped members may stay down.
-    ``statuses``: by member id, as of the last evaluation. ``detect/status/`` advances them.
+    ``statuses``: by member id, as of the last evaluation. ``core/detect/status/`` advances them.
     ``network``: likewise, the status of the links.
     ``runs_in``: the platform that the user has named.
     ``has_backup_files``: the user has named backups, even if their first check has not ended yet.

@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec import Struct
 
-# Kinds that detectors use. src/etcdscope/reference/messages/ explains all kinds.
+# Kinds that detectors use. src/etcdscope/core/reference/messages/ explains all kinds.
 UNKNOWN: Final = "unknown"
 SKIPPED: Final = "log-skipped"
 SERVER_STARTING: Final = "server-starting"

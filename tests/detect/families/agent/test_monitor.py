@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import Away, Signals, found, look, refused, window
 
-from etcdscope.detect.detector import Detector
-from etcdscope.detect.families.agent.monitor import (
+from etcdscope.core.detect.detector import Detector
+from etcdscope.core.detect.families.agent.monitor import (
     log_unreadable,
     metrics_unreachable,
     monitor_permission_denied,
@@ -14,7 +14,7 @@ from etcdscope.detect.families.agent.monitor import (
     source_blind,
     store_failing,
 )
-from etcdscope.diagnose.anomalies import anomalies
+from etcdscope.core.diagnose.anomalies import anomalies
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace

@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import look, window
 
-from etcdscope.detect.families.agent.unseen import etcd_unseen
-from etcdscope.detect.families.consensus.quorum import cluster_unreachable
+from etcdscope.core.detect.families.agent.unseen import etcd_unseen
+from etcdscope.core.detect.families.consensus.quorum import cluster_unreachable
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import POD_POLL_INTERVAL

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, window
 
-from etcdscope.detect.families.consensus.elections import (
+from etcdscope.core.detect.families.consensus.elections import (
     failover_slow,
     pre_vote_off,
     timeouts_differ,

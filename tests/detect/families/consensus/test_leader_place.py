@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import Signals, ago, counted, found, window
 
-from etcdscope.detect.families.consensus.leader_place import leader_misplaced
+from etcdscope.core.detect.families.consensus.leader_place import leader_misplaced
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import LEADER, RAFT_LEAD, RAFT_STATE, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBERNETES

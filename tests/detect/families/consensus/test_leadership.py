@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, refused, window
 
-from etcdscope.detect.facts.leader import leader_changes
-from etcdscope.detect.families.consensus.leadership import (
+from etcdscope.core.detect.facts.leader import leader_changes
+from etcdscope.core.detect.families.consensus.leadership import (
     leader_changed,
     leader_flapping,
     leader_missing,

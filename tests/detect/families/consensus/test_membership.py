@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import Ago, Seen, Signals, ago, found, refused, timing_out, window
 
-from etcdscope.detect.families.consensus.membership import (
+from etcdscope.core.detect.families.consensus.membership import (
     learner_stuck,
     learners_at_maximum,
     member_list_stale,
@@ -11,7 +11,7 @@ from etcdscope.detect.families.consensus.membership import (
     membership_diverged,
     reconfiguration_refused,
 )
-from etcdscope.detect.families.database.identity import cluster_id_mixed
+from etcdscope.core.detect.families.database.identity import cluster_id_mixed
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (

@@ -3,14 +3,15 @@
 import pytest
 from tests.detect.windows import Signals, ago, found, refused, timing_out, window
 
-from etcdscope.detect.families.consensus.quorum import (
+from etcdscope.core.detect.families.consensus.quorum import (
     cluster_unreachable,
     quorum_lost,
     quorum_margin_zero,
     voters_even,
     voters_too_many,
 )
-from etcdscope.detect.status.voters import voters
+from etcdscope.core.detect.status.voters import voters
+from etcdscope.core.runbooks.incidents import fit_to
 from etcdscope.model.finding import Severity
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth
@@ -28,7 +29,6 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.runbooks.incidents import fit_to
 
 LEADS: Signals = {RAFT_LEAD: ["m1"] * 4, RAFT_STATE: ["leader"] * 4}
 FOLLOWS: Signals = {RAFT_LEAD: ["m1"] * 4, RAFT_STATE: ["follower"] * 4}

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Ago, Signals, ago, found, window
 
-from etcdscope.detect.families.consensus.raft import (
+from etcdscope.core.detect.families.consensus.raft import (
     apply_lag,
     proposals_failing,
     proposals_piling,

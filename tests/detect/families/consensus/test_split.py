@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import Signals, ago, found, window
 
-from etcdscope.detect.families.consensus.split import split_brain
-from etcdscope.detect.families.members.isolation import member_isolated
+from etcdscope.core.detect.families.consensus.split import split_brain
+from etcdscope.core.detect.families.members.isolation import member_isolated
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.signal import (
     CLUSTER_ID,

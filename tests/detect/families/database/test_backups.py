@@ -3,13 +3,13 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, window
 
-from etcdscope.detect.facts.backups import backup_status
-from etcdscope.detect.families.database.backups import backup_stale
+from etcdscope.core.detect.facts.backups import backup_status
+from etcdscope.core.detect.facts.cron import longest_gap_seconds
+from etcdscope.core.detect.families.database.backups import backup_stale
 from etcdscope.model.backup_status import BackupStatus
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS, KUBERNETES
-from etcdscope.model.text.cron import longest_gap_seconds
 from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot
 
 HOUR = 3600.0

@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, window
 
-from etcdscope.detect.families.database.copies import clusters_separate, member_id_duplicate
-from etcdscope.detect.families.database.identity import revision_rewound
+from etcdscope.core.detect.families.database.copies import clusters_separate, member_id_duplicate
+from etcdscope.core.detect.families.database.identity import revision_rewound
 from etcdscope.model.cluster import Member
 from etcdscope.model.persisted import IdentityChange, PersistedState
 from etcdscope.model.records import replace

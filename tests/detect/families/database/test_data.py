@@ -5,8 +5,8 @@ from collections.abc import Mapping
 import pytest
 from tests.detect.windows import Ago, Signals, ago, found, look, window
 
-from etcdscope.detect.facts.hashes import latest_hash_comparison
-from etcdscope.detect.families.database.data import alarm_corrupt, auth_diverged, data_diverged
+from etcdscope.core.detect.facts.hashes import latest_hash_comparison
+from etcdscope.core.detect.families.database.data import alarm_corrupt, auth_diverged, data_diverged
 from etcdscope.model.cluster import Alarm, Hashed
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure

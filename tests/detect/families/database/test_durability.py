@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, ago, counted, found, window
 
-from etcdscope.detect.families.database.durability import fsync_off
+from etcdscope.core.detect.families.database.durability import fsync_off
 from etcdscope.model import signal as s
 
 FLAG = ("unsafe-no-fsync", "true")

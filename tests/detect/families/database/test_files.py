@@ -4,14 +4,14 @@ import pytest
 from tests.detect.logs import heard, said
 from tests.detect.windows import found, refused, window
 
-from etcdscope.detect.detector import Detector
-from etcdscope.detect.families.database.files import (
+from etcdscope.core.detect.detector import Detector
+from etcdscope.core.detect.families.database.files import (
     backend_corrupt,
     raft_state_rolled_back,
     start_failed,
     wal_corrupt,
 )
-from etcdscope.detect.families.disks.disk_space import disk_full
+from etcdscope.core.detect.families.disks.disk_space import disk_full
 from etcdscope.model.values.logs import (
     BACKEND_CORRUPT,
     DISK_FULL,

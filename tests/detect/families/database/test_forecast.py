@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import Signals, ago, found, window
 
-from etcdscope.detect.families.database.forecast import quota_forecast
+from etcdscope.core.detect.families.database.forecast import quota_forecast
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     CURRENT_REVISION,

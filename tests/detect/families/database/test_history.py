@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
-from etcdscope.detect.families.database.history import compaction_stalled
+from etcdscope.core.detect.families.database.history import compaction_stalled
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACT_REVISION_LONG,

@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, refused, window
 
-from etcdscope.detect.facts.restores import RESTORE_REPORTED_SECONDS
-from etcdscope.detect.families.database.identity import (
+from etcdscope.core.detect.facts.restores import RESTORE_REPORTED_SECONDS
+from etcdscope.core.detect.families.database.identity import (
     data_dir_empty,
     identity_changed,
     revision_rewound,

@@ -6,15 +6,15 @@ import pytest
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import cell, key
 
-from etcdscope.detect.facts.keyspace import top_resource_evidence
-from etcdscope.detect.families.agent.monitor import registry_uncounted
-from etcdscope.detect.families.database.registry import (
+from etcdscope.core.detect.facts.keyspace import top_resource_evidence
+from etcdscope.core.detect.families.agent.monitor import registry_uncounted
+from etcdscope.core.detect.families.database.registry import (
     events_flood,
     keys_orphaned,
     objects_giant,
     registry_growing,
 )
-from etcdscope.detect.families.database.space import quota_near
+from etcdscope.core.detect.families.database.space import quota_near
 from etcdscope.model.finding import BlindSpot, Finding, Severity, Subject
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace

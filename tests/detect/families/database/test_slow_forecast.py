@@ -6,10 +6,10 @@ import pytest
 from tests.detect.families.database.test_forecast import growing
 from tests.detect.windows import NOW, found, window
 
-from etcdscope.detect.families.database.forecast import quota_forecast
-from etcdscope.diagnose.runner import run_detectors
+from etcdscope.agent.sources.past_weeks import baseline_of
+from etcdscope.core.detect.families.database.forecast import quota_forecast
+from etcdscope.core.diagnose.runner import run_detectors
 from etcdscope.model.signal import BASELINE, DB_BYTES, DB_IN_USE_BYTES, QUOTA_BYTES
-from etcdscope.model.timeseries.baselines import baseline_of
 from etcdscope.model.timeseries.hourly import PastHours
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline
 

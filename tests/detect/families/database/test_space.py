@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, window
 
-from etcdscope.detect.families.database.space import (
+from etcdscope.core.detect.families.database.space import (
     db_fragmented,
     db_size_uneven,
     quota_exhausted,

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import Signals, ago, counted, found, timed_late, window
 
-from etcdscope.detect.families.disks.backend import backend_commit_slow
+from etcdscope.core.detect.families.disks.backend import backend_commit_slow
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
     COMMIT_SPILL,

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import Signals, ago, counted, found, look, timed_late, was_away, window
 
-from etcdscope.detect.families.disks.disk import storage_stalled_together, wal_fsync_slow
+from etcdscope.core.detect.families.disks.disk import storage_stalled_together, wal_fsync_slow
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.signal import (
     CONNECT_SECONDS,

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.families.disks.test_disk import FINE, fsyncs
 from tests.detect.windows import Signals, ago, found, window
 
-from etcdscope.detect.families.disks.disk_sharing import disk_shared
+from etcdscope.core.detect.families.disks.disk_sharing import disk_shared
 from etcdscope.model.signal import (
     DISK_BUSY,
     DISK_NAME,

@@ -3,12 +3,12 @@
 import pytest
 from tests.detect.windows import Signals, ago, found, window
 
-from etcdscope.detect.families.disks.disk_space import (
+from etcdscope.core.detect.families.disks.disk_space import (
     disk_full,
     quota_exceeds_disk,
     snapshot_files_orphaned,
 )
-from etcdscope.diagnose.runner import run_detectors
+from etcdscope.core.diagnose.runner import run_detectors
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,

@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import Signals, ago, counted, found, window
 
-from etcdscope.detect.families.disks.disk import storage_stalled_together
-from etcdscope.detect.families.disks.hang import disk_hung
+from etcdscope.core.detect.families.disks.disk import storage_stalled_together
+from etcdscope.core.detect.families.disks.hang import disk_hung
 from etcdscope.model.signal import (
     LEADER,
     LOOP_LAG,

@@ -5,9 +5,9 @@ from math import nan
 import pytest
 from tests.detect.windows import NOW, found, window
 
-from etcdscope.detect.families.disks.slowdown import disk_slower
+from etcdscope.agent.sources.past_weeks import baseline_of
+from etcdscope.core.detect.families.disks.slowdown import disk_slower
 from etcdscope.model.signal import BASELINE
-from etcdscope.model.timeseries.baselines import baseline_of
 from etcdscope.model.timeseries.hourly import PastHours
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT
 

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import BOUNDS, Signals, ago, found, window
 
-from etcdscope.detect.families.disks.upkeep import (
+from etcdscope.core.detect.families.disks.upkeep import (
     compaction_pauses,
     defrag_blocking,
     read_transaction_long,

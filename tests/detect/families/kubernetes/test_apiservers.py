@@ -3,17 +3,17 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
-from etcdscope.detect.facts.apiservers import apiserver_subject
-from etcdscope.detect.families.agent.unseen import kubernetes_unseen
-from etcdscope.detect.families.kubernetes.apiserver_cache import (
+from etcdscope.core.detect.facts.apiservers import apiserver_subject
+from etcdscope.core.detect.families.agent.unseen import kubernetes_unseen
+from etcdscope.core.detect.families.kubernetes.apiserver_cache import (
     apiserver_view_differs,
     watch_cache_lagging,
 )
-from etcdscope.detect.families.kubernetes.apiservers import (
+from etcdscope.core.detect.families.kubernetes.apiservers import (
     apiserver_unready,
     apiserver_writes_failing,
 )
-from etcdscope.detect.inquiry import Inquiry
+from etcdscope.core.detect.inquiry import Inquiry
 from etcdscope.model.disruption import Disruption, Harm, Requests, ServiceRecord, Witness
 from etcdscope.model.finding import CLUSTER, BlindSpot
 from etcdscope.model.reading import Failure, TargetHealth

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, ago, found, window
 
-from etcdscope.detect.families.kubernetes.placement import member_without_node
+from etcdscope.core.detect.families.kubernetes.placement import member_without_node
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.signal import MEMBER_LIST, PROCESS_START
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBERNETES

@@ -6,7 +6,7 @@ import pytest
 from tests.detect.families.kubernetes.test_apiservers import at, writes
 from tests.detect.windows import NOW, ago, found, look, window
 
-from etcdscope.detect.families.kubernetes.kubelets import node_leases_stale, node_not_ready
+from etcdscope.core.detect.families.kubernetes.kubelets import node_leases_stale, node_not_ready
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (

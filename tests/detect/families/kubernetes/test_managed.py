@@ -2,8 +2,8 @@ import pytest
 from tests.detect.windows import ago, window
 from tests.diagnose.test_risks import READY, targets
 
-from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.families.kubernetes.managed import storage_writes_failing
+from etcdscope.core.detect.facts.health import missing_evidence
+from etcdscope.core.detect.families.kubernetes.managed import storage_writes_failing
 from etcdscope.model.signal_kubernetes import (
     APISERVER_ETCD_ERRORS,
     APISERVER_ETCD_REQUESTS,

@@ -3,10 +3,12 @@
 import pytest
 from tests.detect.windows import NOW, ago, refused, window
 
-from etcdscope.detect.families.kubernetes.apiserver_certificate import apiserver_certificate_invalid
-from etcdscope.detect.families.kubernetes.apiservers import apiserver_unready
-from etcdscope.detect.families.kubernetes.kubelets import node_not_ready
-from etcdscope.detect.families.kubernetes.stored_objects import (
+from etcdscope.core.detect.families.kubernetes.apiserver_certificate import (
+    apiserver_certificate_invalid,
+)
+from etcdscope.core.detect.families.kubernetes.apiservers import apiserver_unready
+from etcdscope.core.detect.families.kubernetes.kubelets import node_not_ready
+from etcdscope.core.detect.families.kubernetes.stored_objects import (
     apiserver_decryption_failing,
     apiserver_lists_failing,
 )

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 import pytest
 from tests.detect.windows import Away, Signals, ago, found, look, refused, window
 
-from etcdscope.detect.families.links.advertised import advertised_url_unreachable
+from etcdscope.agent.sources.discover import urls_to_probe
+from etcdscope.core.detect.families.links.advertised import advertised_url_unreachable
 from etcdscope.model.records import replace
 from etcdscope.model.signal import ADVERTISED_STATE, PLACE, PORT_STATE
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.discover import urls_to_probe
 
 OWN = "http://m3:2379"
 OTHER = "http://10.0.0.9:2379"

@@ -6,11 +6,11 @@ import pytest
 from tests.detect.traffic import scrapes
 from tests.detect.windows import NOW, ago, found, window
 
-from etcdscope.detect.families.links.cuts import link_one_way
-from etcdscope.detect.families.links.network import link_lossy
-from etcdscope.detect.families.members.isolation import member_isolated
-from etcdscope.detect.status.links import network
-from etcdscope.diagnose.verdict import verdict
+from etcdscope.core.detect.families.links.cuts import link_one_way
+from etcdscope.core.detect.families.links.network import link_lossy
+from etcdscope.core.detect.families.members.isolation import member_isolated
+from etcdscope.core.detect.status.links import network
+from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.links import LinkState, LinkStatuses
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (

@@ -3,9 +3,9 @@
 import pytest
 from tests.detect.windows import Signals, ago, counted, found, timed_late, window
 
-from etcdscope.detect.facts.replication import replication_delay
-from etcdscope.detect.facts.round_trips import peer_rtt, quorum_wait_seconds
-from etcdscope.detect.families.links.latency import link_slow, rtt_metric_misleading
+from etcdscope.core.detect.facts.replication import replication_delay
+from etcdscope.core.detect.facts.round_trips import peer_rtt, quorum_wait_seconds
+from etcdscope.core.detect.families.links.latency import link_slow, rtt_metric_misleading
 from etcdscope.model.finding import Limits
 from etcdscope.model.signal import (
     APPLIED_INDEX,

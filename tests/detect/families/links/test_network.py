@@ -3,8 +3,8 @@
 import pytest
 from tests.detect.windows import NOW, Signals, after_absence, ago, counted, found, was_away, window
 
-from etcdscope.detect.facts.replication import replication_lag
-from etcdscope.detect.families.links.network import link_lossy
+from etcdscope.core.detect.facts.replication import replication_lag
+from etcdscope.core.detect.families.links.network import link_lossy
 from etcdscope.model.links import DirectionStatus, LinkState, LinkStatuses
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (

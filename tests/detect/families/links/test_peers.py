@@ -4,7 +4,10 @@ import pytest
 from tests.detect.logs import heard, said
 from tests.detect.windows import found, window
 
-from etcdscope.detect.families.links.peers import member_removed_running, peer_name_unresolvable
+from etcdscope.core.detect.families.links.peers import (
+    member_removed_running,
+    peer_name_unresolvable,
+)
 from etcdscope.model.signal import PEER_NAME_STATE
 from etcdscope.model.timeseries.peer_names import PEER_NAMES_ENDPOINT
 from etcdscope.model.values.logs import (

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.families.links.test_latency import LOOKS, SLOW_DISK, cluster, leads
 from tests.detect.windows import Signals, ago, found
 
-from etcdscope.detect.families.links.saturation import link_saturated
+from etcdscope.core.detect.families.links.saturation import link_saturated
 from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,

@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, found, window
 
-from etcdscope.detect.families.members.clock import clock_skewed, majority_clocks
+from etcdscope.core.detect.families.members.clock import clock_skewed, majority_clocks
 from etcdscope.model.signal import CLOCK_OFFSET, CLOCK_SYNCED, HOST_VIEW
 
 

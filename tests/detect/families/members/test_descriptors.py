@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import Signals, ago, found, window
 
-from etcdscope.detect.families.members.descriptors import file_descriptors_exhausted
+from etcdscope.core.detect.families.members.descriptors import file_descriptors_exhausted
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT
 
 

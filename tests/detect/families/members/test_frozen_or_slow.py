@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, timed_late, timing_out, window
 
-from etcdscope.detect.families.members.member import member_frozen
+from etcdscope.core.detect.families.members.member import member_frozen
 from etcdscope.model.signal import PORT_STATE, PROC_STATE, STATUS_SECONDS
 
 

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.silent import DARK, FOLLOWS, HEARS_M2, LEADS, LOST_M2, OPEN, ORDERLY, without_m2
 from tests.detect.windows import Signals, ago, found, look, timing_out, window
 
-from etcdscope.detect.families.members.isolation import member_isolated, member_unreachable
+from etcdscope.core.detect.families.members.isolation import member_isolated, member_unreachable
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LOOP_LAG,

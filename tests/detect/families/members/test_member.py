@@ -16,7 +16,7 @@ from tests.detect.silent import (
 )
 from tests.detect.windows import Signals, ago, found, look, refused, timing_out, window
 
-from etcdscope.detect.families.members.member import member_down, member_frozen
+from etcdscope.core.detect.families.members.member import member_down, member_frozen
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     ACTIVE_PEERS,

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.logs import heard, said
 from tests.detect.windows import Away, Signals, ago, found, refused, window
 
-from etcdscope.detect.families.members.memory import memory_exhausted
+from etcdscope.core.detect.families.members.memory import memory_exhausted
 from etcdscope.model.signal import (
     DISCONNECT,
     LIVENESS,

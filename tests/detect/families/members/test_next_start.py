@@ -1,8 +1,8 @@
 import pytest
 from tests.detect.windows import NOW, found, window
 
-from etcdscope.detect.facts.restart import NEXT_START_ENDPOINT, restart_outlook
-from etcdscope.detect.families.members.next_start import restart_would_fail
+from etcdscope.core.detect.facts.restart import NEXT_START_ENDPOINT, restart_outlook
+from etcdscope.core.detect.families.members.next_start import restart_would_fail
 from etcdscope.model.cluster import Certificate
 from etcdscope.model.restart import RestartOutlook, RestartProblem
 from etcdscope.model.signal import CERTIFICATE, DB_FILE_DELETED, NEXT_START, PROC_PID

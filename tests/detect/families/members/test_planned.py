@@ -14,8 +14,8 @@ from tests.detect.windows import (
     window,
 )
 
-from etcdscope.detect.facts.shutdown import graceful_shutdown_age, process_restarts
-from etcdscope.detect.families.members.planned import (
+from etcdscope.core.detect.facts.shutdown import graceful_shutdown_age, process_restarts
+from etcdscope.core.detect.families.members.planned import (
     leader_transferred,
     member_stopped,
     membership_changing,

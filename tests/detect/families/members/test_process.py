@@ -13,8 +13,8 @@ from tests.detect.windows import (
     window,
 )
 
-from etcdscope.detect.families.disks.disk import wal_fsync_slow
-from etcdscope.detect.families.members.process import cpu_starved, member_slow
+from etcdscope.core.detect.families.disks.disk import wal_fsync_slow
+from etcdscope.core.detect.families.members.process import cpu_starved, member_slow
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CONNECT_SECONDS,

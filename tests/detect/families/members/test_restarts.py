@@ -6,8 +6,8 @@ import pytest
 from tests.detect.logs import heard, said
 from tests.detect.windows import NOW, Signals, ago, found, refused, window
 
-from etcdscope.detect.families.members.member import member_down
-from etcdscope.detect.families.members.restarts import member_restarting
+from etcdscope.core.detect.families.members.member import member_down
+from etcdscope.core.detect.families.members.restarts import member_restarting
 from etcdscope.model.signal import (
     DATA_MISSING,
     DISCONNECT,

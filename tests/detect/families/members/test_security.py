@@ -5,8 +5,8 @@ from itertools import product
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
-from etcdscope.detect.facts.peer_certificates import matches_host, peer_certificate_fault
-from etcdscope.detect.families.members.security import (
+from etcdscope.core.detect.facts.peer_certificates import matches_host, peer_certificate_fault
+from etcdscope.core.detect.families.members.security import (
     auth_off,
     certificate_expired,
     certificate_expiring,

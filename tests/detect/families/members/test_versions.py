@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW, Signals, found, window
 
-from etcdscope.detect.families.members.versions import (
+from etcdscope.core.detect.families.members.versions import (
     DEFECTS,
     Defect,
     members_returned,

@@ -6,11 +6,15 @@ import pytest
 from tests.detect.scrapes import growing, scraped, seen
 from tests.detect.windows import Ago, ago, found, look, window
 
-from etcdscope.detect.detector import Detector
-from etcdscope.detect.families.workload.clients import errors_rising, request_too_large
-from etcdscope.detect.families.workload.leases import lease_expiry_storm, leases_piling
-from etcdscope.detect.families.workload.reads import list_storm, watchers_slow
-from etcdscope.detect.families.workload.writes import transaction_huge, txn_conflicts, write_hotspot
+from etcdscope.core.detect.detector import Detector
+from etcdscope.core.detect.families.workload.clients import errors_rising, request_too_large
+from etcdscope.core.detect.families.workload.leases import lease_expiry_storm, leases_piling
+from etcdscope.core.detect.families.workload.reads import list_storm, watchers_slow
+from etcdscope.core.detect.families.workload.writes import (
+    transaction_huge,
+    txn_conflicts,
+    write_hotspot,
+)
 from etcdscope.model.finding import Severity
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (

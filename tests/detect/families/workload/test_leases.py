@@ -4,7 +4,7 @@ import pytest
 from tests.detect.scrapes import growing, scraped, seen
 from tests.detect.windows import Ago, found
 
-from etcdscope.detect.families.workload.leases import lease_expiry_storm, leases_piling
+from etcdscope.core.detect.families.workload.leases import lease_expiry_storm, leases_piling
 from etcdscope.model.signal import KEYS, LEASES_EXPIRED, LEASES_GRANTED, LEASES_REVOKED
 
 

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.scrapes import growing, seen
 from tests.detect.windows import found
 
-from etcdscope.detect.families.workload.clients import denied_reads_unclear, errors_rising
+from etcdscope.core.detect.families.workload.clients import denied_reads_unclear, errors_rising
 from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED
 

@@ -6,7 +6,7 @@ import pytest
 from tests.detect.scrapes import closely, growing, scraped, seen
 from tests.detect.windows import Ago, found
 
-from etcdscope.detect.families.workload.reads import list_storm, watchers_slow
+from etcdscope.core.detect.families.workload.reads import list_storm, watchers_slow
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
     EVENTS_PENDING,

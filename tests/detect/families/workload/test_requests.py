@@ -6,7 +6,10 @@ import pytest
 from tests.detect.logs import heard, said
 from tests.detect.windows import ago, found, window
 
-from etcdscope.detect.families.workload.requests import range_expensive, watch_revision_compacted
+from etcdscope.core.detect.families.workload.requests import (
+    range_expensive,
+    watch_revision_compacted,
+)
 from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_HANDLED
 from etcdscope.model.values.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent, TraceStep

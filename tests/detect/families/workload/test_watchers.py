@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import ago, found, window
 
-from etcdscope.detect.families.workload.watchers import watchers_leaking
+from etcdscope.core.detect.families.workload.watchers import watchers_leaking
 from etcdscope.model.signal import WATCHERS, WATCHERS_LONG
 
 

@@ -4,7 +4,11 @@ import pytest
 from tests.detect.scrapes import growing, scraped, seen
 from tests.detect.windows import Ago, ago, found
 
-from etcdscope.detect.families.workload.writes import transaction_huge, txn_conflicts, write_hotspot
+from etcdscope.core.detect.families.workload.writes import (
+    transaction_huge,
+    txn_conflicts,
+    write_hotspot,
+)
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (

@@ -1,0 +1,1 @@
+"""Observes clusters, keeps their history, and notifies people. It only reads."""

@@ -1,0 +1,1 @@
+"""Builds the clients, sources and engine of one cluster from its settings."""

@@ -1,1 +1,0 @@
-"""The audit: the security checks, and in ``review`` its other sections. Read-only."""

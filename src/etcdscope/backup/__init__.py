@@ -1,1 +1,0 @@
-"""Saves and verifies snapshots, in a directory or in S3."""

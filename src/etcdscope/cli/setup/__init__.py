@@ -1,1 +1,0 @@
-"""The commands that --help lists under "Set up"."""

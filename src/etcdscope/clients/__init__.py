@@ -1,0 +1,1 @@
+"""The clients of etcd, Kubernetes and Prometheus, and their connections."""

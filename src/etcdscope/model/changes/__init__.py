@@ -1,0 +1,1 @@
+"""What was written and deleted in a range of revisions."""

@@ -1,1 +1,0 @@
-"""The requests and the results of commands."""

@@ -1,0 +1,1 @@
+"""How results are laid out, for the tools and the user interfaces."""

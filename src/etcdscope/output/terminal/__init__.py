@@ -1,0 +1,1 @@
+"""Text for a terminal: lines, symbols, members and incidents."""

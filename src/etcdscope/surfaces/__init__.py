@@ -1,1 +1,0 @@
-"""How what is known is shown: text, terminal, HTTP."""

@@ -1,1 +1,0 @@
-"""The summary of whole log files, as text and JSON."""

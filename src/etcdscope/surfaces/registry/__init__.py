@@ -1,1 +1,0 @@
-"""Key-space counts as text, JSON, CSV and treemap."""

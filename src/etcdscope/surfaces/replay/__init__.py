@@ -1,1 +1,0 @@
-"""Reports on a past range of time: incidents, planned work, and your alerts beside them."""

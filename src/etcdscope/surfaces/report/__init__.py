@@ -1,1 +1,0 @@
-"""`etcdscope report`: a period or one incident from the history, as a document."""

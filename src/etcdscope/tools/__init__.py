@@ -1,0 +1,1 @@
+"""The commands that run once. Each has a folder with its logic, types, text and JSON."""

@@ -1,0 +1,1 @@
+"""`audit`: the security checks, and in ``review`` its other sections. It only reads."""

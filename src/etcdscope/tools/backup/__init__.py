@@ -1,0 +1,1 @@
+"""`backup`: saves, verifies and restores snapshots, in a directory or in S3."""

@@ -1,0 +1,1 @@
+"""`bench`: load tests. They write to etcd, so the agent never imports them."""

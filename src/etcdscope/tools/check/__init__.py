@@ -1,0 +1,1 @@
+"""`check`: observes a cluster until its verdict is sure."""

@@ -1,0 +1,1 @@
+"""`inspect`: checks the data directories of stopped members, and chooses a recovery."""

@@ -1,0 +1,1 @@
+"""`logs`: the summary of whole log files."""

@@ -1,0 +1,1 @@
+"""`fix`, `defrag`, `move-leader` and `ok-to-stop`. The agent must not import this package."""

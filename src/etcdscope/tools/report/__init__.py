@@ -1,0 +1,1 @@
+"""`report`: a period or one incident from the history, as a document."""

@@ -1,0 +1,1 @@
+"""`rules`: alerting rules for Prometheus, made from the detectors, and a review of yours."""

@@ -1,0 +1,1 @@
+"""`upgrade`: whether a cluster is ready for another version of etcd."""

@@ -1,1 +1,0 @@
-"""Creates deleted keys and Kubernetes objects again. The agent must not import this package."""
