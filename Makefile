@@ -179,11 +179,11 @@ test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters, and 
 
 .PHONY: drill
 drill: $(VENV)/dev ## break real clusters, and repair them by the printed steps (as root): DRILL="wiped frozen" ETCD=3.6
-	$(if $(ETCD),TESTED_ETCD=$(ETCD)) $(BIN)/python -m tests.drill $(DRILL)
+	$(if $(ETCD),TESTED_ETCD=$(ETCD)) $(BIN)/python -m tests.system.drill $(DRILL)
 
 .PHONY: test-kubernetes
 test-kubernetes: $(VENV)/dev ## build the image, and follow docs/deploy.md on a real kubeadm node; NODES=3 adds faults; needs root
-	$(BIN)/python -m tests.kubeadm $(if $(NODES),--nodes $(NODES)) $(if $(KEEP),--keep "$(KEEP)") $(SITUATIONS)
+	$(BIN)/python -m tests.system.kubeadm $(if $(NODES),--nodes $(NODES)) $(if $(KEEP),--keep "$(KEEP)") $(SITUATIONS)
 
 .PHONY: test-rates
 test-rates: $(VENV)/dev ## every scenario with scrapes every 15 and 30 s, and rationed in a fleet
@@ -196,13 +196,13 @@ simulate: $(VENV)/dev ## simulate the agent: SEEDS=17, or SEEDS=1000-1499
 .PHONY: test-etcd
 test-etcd: $(VENV)/dev ## operations, backups and the main faults on another etcd, from PATH or Debian: ETCD=3.6
 	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
-	$(PYTEST) -m "etcd and not live" $(SYSTEM_LANES) tests/operations tests/backup \
-	  $(patsubst %,tests/live/test_%.py,operations main_faults tls newer_etcd)
+	$(PYTEST) -m "etcd and not live" $(SYSTEM_LANES) tests/system/tools/operations tests/system/tools/backup \
+	  $(patsubst %,tests/system/live/test_%.py,operations main_faults tls newer_etcd)
 
 .PHONY: test-etcd-live
 test-etcd-live: $(VENV)/dev ## the campaigns of test-live on another etcd: ETCD=3.6
 	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
-	$(PYTEST) -m live $(patsubst %,tests/live/test_%.py,faults network planned space operations tls write_latency)
+	$(PYTEST) -m live $(patsubst %,tests/system/live/test_%.py,faults network planned space operations tls write_latency)
 
 .PHONY: dist
 dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/

@@ -26,7 +26,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.etcd.bolt.written import Put, Written, history
+from tests.clients.etcd.bolt.written import Put, Written, history
 
 from bench.monitors import ETCDSCOPE
 from etcdscope.clients.etcd.bolt.file import BoltFile

@@ -44,8 +44,8 @@ from pathlib import Path
 from statistics import mean
 from typing import Final
 
-from tests.e2e.prometheus import query
-from tests.etcd.servers import free_port
+from tests.clients.etcd.servers import free_port
+from tests.system.e2e.prometheus import query
 
 from bench.capacity.fleet import SPEC, enter_all, fleet_agent, real_clusters
 from bench.markdown import by_cause, table

@@ -14,8 +14,8 @@ from contextlib import closing
 from pathlib import Path
 from string import Template
 
-from tests.store.evaluations import Cluster
-from tests.store.weeks import DAY, HOUR, write_history
+from tests.agent.store.evaluations import Cluster
+from tests.agent.store.weeks import DAY, HOUR, write_history
 
 from etcdscope.agent.store import summaries
 from etcdscope.agent.store.database import FILE, open_for_writing, rows, transaction

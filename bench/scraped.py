@@ -25,7 +25,7 @@ from collections.abc import Coroutine, Sequence
 from pathlib import Path
 from statistics import median
 
-from tests.monitoring_stacks.stores import (
+from tests.system.monitoring_stacks.stores import (
     PROMETHEUS,
     VICTORIA_METRICS,
     Paced,

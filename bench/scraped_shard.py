@@ -17,7 +17,7 @@ from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
 
-from tests.monitoring_stacks.stores import VICTORIA_METRICS, Paced, database, flush, send
+from tests.system.monitoring_stacks.stores import VICTORIA_METRICS, Paced, database, flush, send
 
 from bench.scraped import INTERVAL, Body, named
 from etcdscope.agent.monitoring.scraped import ScrapedEngine

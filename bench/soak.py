@@ -27,10 +27,15 @@ from statistics import median, quantiles
 from typing import Final
 
 import aiohttp
-from tests.app.hostile import hostile_member, idle_connections, keep_logging, twenty_clusters
+from tests.agent.wiring.hostile import (
+    hostile_member,
+    idle_connections,
+    keep_logging,
+    twenty_clusters,
+)
+from tests.clients.etcd.servers import free_port
 from tests.deadline import until
-from tests.e2e.agents import Agent, Receiver, configured
-from tests.etcd.servers import free_port
+from tests.system.e2e.agents import Agent, Receiver, configured
 
 from bench.faults.facts import SERIOUS, Notice
 from bench.faults.observer import notice

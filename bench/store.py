@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 
-from tests.store.evaluations import Cluster
+from tests.agent.store.evaluations import Cluster
 
 from etcdscope.agent.store.archive import Archive
 from etcdscope.agent.store.charts import Wanted

@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from urllib.parse import quote
 
 from playwright.async_api import Page
-from tests.page.common_incidents import CASES, START, Case, Simulated, served, simulate
+from tests.system.ui.web.common_incidents import CASES, START, Case, Simulated, served, simulate
 from tests.virtual_time import T0
 
 from etcdscope.agent.sinks.chat_text import fitting_lines, heading_of

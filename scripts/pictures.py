@@ -19,8 +19,8 @@ from playwright.async_api import Page
 from rich.console import Console
 from rich.terminal_theme import SVG_EXPORT_THEME
 from rich.text import Text
-from tests.e2e.agents import Agent, configured
-from tests.e2e.commands import PROGRAM, run
+from tests.system.e2e.agents import Agent, configured
+from tests.system.e2e.commands import PROGRAM, run
 
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from scripts.browser import open_browser

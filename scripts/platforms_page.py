@@ -1,9 +1,9 @@
-"""Generates docs/platforms.md from the expectations of the tests in tests/setups/."""
+"""Generates docs/platforms.md from the expectations of the tests in tests/system/setups/."""
 
 from collections import defaultdict
 from pathlib import Path
 
-from tests.setups.matrix import SETUPS, Setup, expectations
+from tests.system.setups.matrix import SETUPS, Setup, expectations
 
 from etcdscope_lab.platforms import PLATFORMS
 
@@ -12,8 +12,8 @@ PAGE = Path(__file__).parent.parent / "docs/platforms.md"
 TEXT = """\
 # What etcdscope sees on each platform
 
-`make docs` generates this document from the answers that `tests/setups/` requires of `check` and
-of the agent. The tests run three real members with the settings of each platform. These are
+`make docs` generates this document from the answers that `tests/system/setups/` requires of `check`
+and of the agent. The tests run three real members with the settings of each platform. These are
 [imitations](../lab/README.md#imitations-of-platforms): the platforms themselves do not run, and
 there is no API server. 3.5 is the newest such release in Debian, and 3.6.5 stands for that release
 with Status as 3.6.5 answers it.

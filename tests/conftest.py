@@ -32,7 +32,7 @@ from tests.virtual_time import VirtualLoop
 
 from etcdscope_lab.spec import HostUnsupported
 
-pytest_plugins = ["tests.recordings"]
+pytest_plugins = ["tests.recordings", "tests.output.screens"]
 
 # How long an example takes says something about the machine, not about the code.
 # Each run tries the same examples, unless --hypothesis-seed selects others.

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 from mcp import Client, StdioServerParameters
 from tests.deadline import HANG_S
-from tests.page.fake_agent import FakeAgent, fleet
+from tests.system.ui.web.fake_agent import FakeAgent, fleet
 
 from etcdscope.agent.wiring.settings import Settings
 from etcdscope.app.live import serve

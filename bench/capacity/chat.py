@@ -20,7 +20,7 @@ from itertools import cycle, islice
 from math import inf
 from typing import Final
 
-from tests.sinks.fakes import Request, receiving
+from tests.agent.sinks.fakes import Request, receiving
 
 from bench.capacity.fleet import WARM_UP_SECONDS, fleet_agent, real_clusters, reserve_agent_core
 from bench.markdown import outcome, row, table

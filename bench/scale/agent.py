@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 import aiohttp
-from tests.sources.registry.test_source import WELL
+from tests.agent.sources.registry.test_source import WELL
 
 from bench.monitors import ETCDSCOPE, process
 from bench.scale.cluster import START_SECONDS, Cluster

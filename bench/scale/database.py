@@ -16,7 +16,7 @@ from string import ascii_lowercase
 from typing import BinaryIO
 
 import msgspec
-from tests.etcd.bolt.written import Put, branch, leaf, message_of, meta
+from tests.clients.etcd.bolt.written import Put, branch, leaf, message_of, meta
 
 from bench.changes import field
 from etcdscope.clients.etcd.bolt.file import BoltFile

@@ -9,10 +9,10 @@ from datetime import timedelta
 import aiohttp
 import pytest
 from aiohttp import web
-from tests.kubernetes.stacked import server_context
-from tests.sinks.fakes import AT, incident, opened, receiving
-from tests.sinks.pair.network import Network, SimPartner
-from tests.sinks.test_routing import make, receiver, silence
+from tests.agent.sinks.fakes import AT, incident, opened, receiving
+from tests.agent.sinks.pair.network import Network, SimPartner
+from tests.agent.sinks.test_routing import make, receiver, silence
+from tests.clients.kubernetes.stacked import server_context
 
 from etcdscope.agent.sinks.pair.partner import AWAY_SECONDS, PartnerError
 from etcdscope.agent.sinks.pair.status import PairCursor

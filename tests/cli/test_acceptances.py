@@ -1,7 +1,7 @@
-"""Which incidents an `[accept]` table covers. tests/e2e/test_accepted.py has a real agent."""
+"""Which incidents an `[accept]` table covers. tests/system/e2e/test_accepted.py has an agent."""
 
 import pytest
-from tests.sinks.fakes import AT, incident
+from tests.agent.sinks.fakes import AT, incident
 
 from etcdscope.cli.configuration.acceptances import skipped, too_severe
 from etcdscope.cli.configuration.file import read

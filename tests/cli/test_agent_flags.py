@@ -4,8 +4,8 @@ import json
 
 import pytest
 from scripts.commands_page import commands
-from tests.e2e.commands import run
-from tests.surfaces.watching import watched
+from tests.output.watching import watched
+from tests.system.e2e.commands import run
 
 from etcdscope.cli import main
 from etcdscope.cli.commands.check_agent import MAX_AGE_SECONDS

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import aiohttp
 import pytest
+from tests.agent.sinks.fakes import FakeClock
 from tests.deadline import until
-from tests.sinks.fakes import FakeClock
 
 from etcdscope.agent.sinks.receivers.mail import EmailOptions
 from etcdscope.agent.wiring.share import balanced

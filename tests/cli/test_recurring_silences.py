@@ -3,9 +3,9 @@
 import signal
 
 import pytest
-from tests.e2e.agents import configured
-from tests.e2e.commands import run
-from tests.e2e.test_on_call import answers
+from tests.system.e2e.agents import configured
+from tests.system.e2e.commands import run
+from tests.system.e2e.test_on_call import answers
 
 from etcdscope.cli.commands.silence import add
 from etcdscope.cli.configuration.file import parse

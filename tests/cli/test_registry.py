@@ -8,10 +8,10 @@ from pathlib import Path
 
 import jsonschema
 import pytest
-from tests.etcd.bolt.test_file import SMALL
-from tests.etcd.bolt.written import Put, Written, history
+from tests.agent.sources.registry.recorded import HERE, expected, snapshot
+from tests.clients.etcd.bolt.test_file import SMALL
+from tests.clients.etcd.bolt.written import Put, Written, history
 from tests.inputs.packings import PACKINGS, zipped
-from tests.sources.registry.recorded import HERE, expected, snapshot
 
 from etcdscope.cli import kubectl, main
 from etcdscope.tools.registry.objects import schema

@@ -4,9 +4,9 @@ import gzip
 import json
 
 import pytest
-from tests.masking.test_same_causes import RECORDINGS
 from tests.simulation.run import history_of
 from tests.simulation.scenario import named, parse
+from tests.tools.replay.masking.test_same_causes import RECORDINGS
 from tests.virtual_time import T0
 
 from etcdscope.cli import main

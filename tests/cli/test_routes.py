@@ -3,7 +3,7 @@ import re
 
 import pytest
 from scripts.configuration_page import PAGE
-from tests.sinks.services import ROUTING_KEY
+from tests.agent.sinks.services import ROUTING_KEY
 
 from etcdscope.cli.commands.config_routes import routes
 from etcdscope.inputs.errors import SettingsError

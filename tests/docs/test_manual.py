@@ -13,7 +13,7 @@ from etcdscope.cli.command_tree import app, extend
 
 ROOT = Path(__file__).parents[2]
 MANUAL = sorted(ROOT.glob("docs/**/*.md"))
-METHODS = [*sorted(ROOT.glob("bench/**/README.md")), ROOT / "tests/drill/README.md"]
+METHODS = [*sorted(ROOT.glob("bench/**/README.md")), ROOT / "tests/system/drill/README.md"]
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "lab/README.md", *MANUAL, *METHODS]
 CODE_BLOCK = re.compile(r"^ *```.*?\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:^ *|\$ |\| |&& |sudo |\w=\S+ )etcdscope ([a-z-].*)", re.MULTILINE)

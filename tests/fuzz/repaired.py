@@ -2,7 +2,7 @@
 
 from zlib import crc32
 
-from tests.etcd.raft_files import segment
+from tests.clients.etcd.raft_files import segment
 
 from etcdscope.agent.store.recording import _HEAD, _MAGIC, _MARK
 from etcdscope.clients.etcd.bolt.pages import HEADER, META, PAGE_SIZES, fnv1a

@@ -11,10 +11,10 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from cryptography.hazmat.primitives.serialization import Encoding
 from google.protobuf import json_format
 from hpack import Encoder
-from tests.etcd import raft_files
-from tests.etcd.bolt.written import Put, Written, history
+from tests.agent.store.evaluations import Cluster
+from tests.clients.etcd import raft_files
+from tests.clients.etcd.bolt.written import Put, Written, history
 from tests.fuzz.targets import NOW, TARGETS
-from tests.store.evaluations import Cluster
 
 from etcdscope.agent.store.codec import encode
 from etcdscope.agent.wiring.agent_address import AgentAddress

@@ -16,8 +16,8 @@ from typing import Any, Final, TypeVar
 import msgspec
 from google.protobuf.message import DecodeError
 from prometheus_client.parser import text_string_to_metric_families
+from tests.agent.sources.fakes import ENDPOINT, FakeClient, FakePages
 from tests.fuzz.repaired import database, recording, wal
-from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 
 from etcdscope.agent.monitoring.scraped import ScrapedJudge
 from etcdscope.agent.sources.kubernetes import apiserver

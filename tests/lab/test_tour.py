@@ -2,7 +2,7 @@
 
 from datetime import UTC
 
-from tests.surfaces import states
+from tests.output import states
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind

@@ -3,7 +3,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.surfaces.registry.states import FILE, LATER, LIVE, cell
+from tests.tools.registry.states import FILE, LATER, LIVE, cell
 
 from etcdscope.model.records import replace
 from etcdscope.model.values.keyspace import (

@@ -1,8 +1,8 @@
 """Rates and bursts have a value, or a reason why there is none."""
 
 import pytest
-from tests.detect.scrapes import scraped, seen
-from tests.detect.windows import ago, window
+from tests.core.detect.scrapes import scraped, seen
+from tests.core.detect.windows import ago, window
 
 from etcdscope.model.signal import (
     GRPC_ERRORS,

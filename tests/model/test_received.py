@@ -1,7 +1,7 @@
 """What is said in JSON comes back as it was."""
 
 import pytest
-from tests.surfaces import states
+from tests.output import states
 
 from etcdscope.model.finding import SELF, BlindSpot, Subject
 from etcdscope.model.incident import Incident, Verdict

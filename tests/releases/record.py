@@ -15,13 +15,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import msgspec
-from tests.e2e.agents import Receiver, configured
+from tests.agent.store.test_summaries import run_agent
+from tests.agent.store.weeks import DAY
 from tests.releases.inventory import documented
 from tests.releases.record_pair import observe_as_pair
 from tests.releases.specimens import specimens
 from tests.releases.test_stored_data import sql
-from tests.store.test_summaries import run_agent
-from tests.store.weeks import DAY
+from tests.system.e2e.agents import Receiver, configured
 
 from etcdscope.agent.store.facts import plain
 from etcdscope.agent.store.stored_types import STORED_TYPES

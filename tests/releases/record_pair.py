@@ -5,9 +5,9 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.e2e.agents import Receiver, agent
-from tests.e2e.test_pair import ENVIRON, call, has
-from tests.etcd.servers import free_port
+from tests.clients.etcd.servers import free_port
+from tests.system.e2e.agents import Receiver, agent
+from tests.system.e2e.test_pair import ENVIRON, call, has
 
 from etcdscope.agent.sinks.pair.absence import FRESH_SECONDS
 

@@ -4,9 +4,9 @@ from contextlib import closing
 
 import numpy as np
 import pytest
+from tests.agent.store.test_summaries import run_agent
+from tests.agent.store.weeks import DAY
 from tests.releases.test_stored_data import sql
-from tests.store.test_summaries import run_agent
-from tests.store.weeks import DAY
 
 from etcdscope.agent.store import charts
 from etcdscope.agent.store.database import FILE, open_for_reading, rows

@@ -6,11 +6,11 @@ import re
 import pytest
 from prometheus_client import parser
 from prometheus_client.openmetrics import parser as openmetrics_parser
+from tests.agent.sinks.fakes import FakeClock
 from tests.releases.conftest import ARCHIVES, unpacked
 from tests.releases.inventory import ROOT, inventory
 from tests.releases.record import RELEASES
-from tests.sinks.fakes import FakeClock
-from tests.surfaces.test_web import AT, OWN_HEALTH, incident, state
+from tests.ui.web.test_web import AT, OWN_HEALTH, incident, state
 
 from etcdscope.agent.sinks.outbox import Outbox
 from etcdscope.model.backup_status import BackupStatus

@@ -4,10 +4,10 @@ from contextlib import closing
 
 import msgspec
 import pytest
-from tests.sinks.fakes import FakeClock, changed, closed
-from tests.sinks.receivers.test_on_call import to_pagerduty
-from tests.sinks.receivers.test_pagerduty import send
-from tests.sinks.services import pagerduty
+from tests.agent.sinks.fakes import FakeClock, changed, closed
+from tests.agent.sinks.receivers.test_on_call import to_pagerduty
+from tests.agent.sinks.receivers.test_pagerduty import send
+from tests.agent.sinks.services import pagerduty
 
 from etcdscope.agent.sinks.outbox import Outbox
 from etcdscope.agent.sinks.queue_file import QueueFile

@@ -3,7 +3,7 @@
 from contextlib import closing
 
 import msgspec
-from tests.sinks.fakes import FakeClock
+from tests.agent.sinks.fakes import FakeClock
 
 from etcdscope.agent.sinks.outbox import Outbox
 from etcdscope.agent.sinks.queue import Queue

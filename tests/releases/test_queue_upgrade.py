@@ -6,16 +6,16 @@ from contextlib import asynccontextmanager, closing
 import apsw
 import msgspec
 import pytest
+from tests.agent.sinks.fakes import FakeClock, closed, receiving
+from tests.agent.sinks.receivers.test_mail import ANN, BOB, queues
+from tests.agent.sinks.receivers.test_on_call import to_pagerduty
+from tests.agent.sinks.receivers.test_pagerduty import send
+from tests.agent.sinks.receivers.test_remote_write import unpacked as from_snappy
+from tests.agent.sinks.services import AIOSMTPD_WARNING, mail_server, pagerduty
+from tests.agent.sinks.test_queue import saved
+from tests.agent.sinks.test_routing import queued, receiver
 from tests.releases.conftest import unpacked
 from tests.releases.test_stored_data import sql
-from tests.sinks.fakes import FakeClock, closed, receiving
-from tests.sinks.receivers.test_mail import ANN, BOB, queues
-from tests.sinks.receivers.test_on_call import to_pagerduty
-from tests.sinks.receivers.test_pagerduty import send
-from tests.sinks.receivers.test_remote_write import unpacked as from_snappy
-from tests.sinks.services import AIOSMTPD_WARNING, mail_server, pagerduty
-from tests.sinks.test_queue import saved
-from tests.sinks.test_routing import queued, receiver
 
 from etcdscope.agent.sinks.compression import compress
 from etcdscope.agent.sinks.outbox import Outbox

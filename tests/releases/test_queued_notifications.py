@@ -3,8 +3,8 @@
 from contextlib import closing
 
 import pytest
-from tests.sinks.fakes import FakeClock, receiving
-from tests.sinks.test_paging import emptied
+from tests.agent.sinks.fakes import FakeClock, receiving
+from tests.agent.sinks.test_paging import emptied
 
 from etcdscope.agent.sinks.outbox import Outbox
 from etcdscope.agent.sinks.queue_file import QueueFile

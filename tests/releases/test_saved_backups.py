@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 
 import pytest
-from tests.backup.test_rotation import ENCRYPTED, Site
 from tests.releases.record_backups import BACKUPS, KEYS
+from tests.tools.backup.test_rotation import ENCRYPTED, Site
 
 from etcdscope.cli import main
 from etcdscope.clients.etcd.snapshot_marks import Mark, mark_of

@@ -1,7 +1,8 @@
 """Every regular expression takes time that grows with the text, not with its square.
 
 Keys, names and log lines are written by others. The patterns of the tables run in RE2
-(``tests/reference/test_patterns.py``); those in the code run in Python's ``re``, which backtracks.
+(``tests/core/reference/test_patterns.py``); those in the code run in Python's ``re``, which
+backtracks.
 """
 
 import ast

@@ -86,7 +86,10 @@ def test_the_listed_files_exist():
 
 
 def test_ci_runs_all_tests_of_released_interfaces_and_stored_data():
-    files = [*ROOT.glob("tests/releases/*.py"), ROOT / "tests/deploy/test_released_values.py"]
+    files = [
+        *ROOT.glob("tests/releases/*.py"),
+        ROOT / "tests/system/deploy/test_released_values.py",
+    ]
 
     assert [one.name for one in files if mentions(one, "nightly") or mentions(one, "live")] == []
 

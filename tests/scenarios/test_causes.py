@@ -21,7 +21,7 @@ WITHOUT_A_SCENARIO = {
     "auth-off": "a note after a quarter of an hour: too long for a scenario",
     "log-unreadable": "the log of a scenario is always read",
     "registry-uncounted": "the keys of a scenario are always counted",
-    "namespace-deleted": "watches are not simulated; tests/changes has a real API server",
+    "namespace-deleted": "watches are not simulated; test_under_kubernetes.py has an API server",
     "crd-deleted": "the same",
     "changes-unread": "the same",
 }

@@ -14,6 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
+from tests.agent.sinks.pair.network import OTHER, Network, SimPartner
 from tests.simulation.chat import Chat, chat_line
 from tests.simulation.machine import virtual_machine
 from tests.simulation.message_rules import (
@@ -27,7 +28,6 @@ from tests.simulation.run import Run
 from tests.simulation.scenario import parse
 from tests.simulation.wiring import connected_to
 from tests.simulation.world import World
-from tests.sinks.pair.network import OTHER, Network, SimPartner
 from tests.virtual_time import VirtualLoop
 
 from etcdscope.agent.wiring.settings import Settings

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
+from tests.agent.store.weeks import past, write_history
 from tests.simulation.cluster import CLUSTER_ID
 from tests.simulation.world import World
-from tests.store.weeks import past, write_history
 from tests.virtual_time import T0
 
 

@@ -21,7 +21,7 @@ from statistics import fmean, quantiles
 from typing import Final
 
 import aiohttp
-from tests.sinks.fakes import receiving
+from tests.agent.sinks.fakes import receiving
 
 from bench.faults.busy_node.trial import TrialOnHost
 from bench.faults.overlap.clients import each_second, keep_writing

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.sinks.fakes import receiving
+from tests.agent.sinks.fakes import receiving
 
 from bench.faults.busy_node.plan import HARMLESS
 from bench.faults.overlap.clients import keep_writing

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import aiohttp
-from tests.sinks.fakes import FakeReceiver, receiving
+from tests.agent.sinks.fakes import FakeReceiver, receiving
 
 from bench.faults.overlap import judge
 from bench.faults.overlap.clients import TIMEOUT_SECONDS, keep_writing

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final
 
-from tests.sinks.fakes import receiving
+from tests.agent.sinks.fakes import receiving
 
 from bench.faults.busy_node.trial import TrialOnHost
 from bench.faults.overlap.clients import keep_writing
