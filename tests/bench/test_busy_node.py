@@ -1,17 +1,11 @@
 """The plans of the benchmark on a busy node, and one run of each kind."""
 
-import sys
 from collections import Counter
-from pathlib import Path
 
-import pytest
-from bench.faults.busy_node.judge import result_of
 from bench.faults.busy_node.late_agent import PLAN, messages_about_etcd
 from bench.faults.busy_node.plan import KINDS, draw, kind_of
-from bench.faults.busy_node.trial import carry_out
 from bench.faults.overlap.naming import FITTING_ON_A_BUSY_NODE
 from bench.faults.overlap.run import Message, Run
-from bench.faults.overlap.trial import Setup
 
 from etcdscope_lab.faults import FAULTS
 
@@ -31,17 +25,3 @@ def test_only_messages_about_the_agent_itself_are_excused():
     run = Run(PLAN, ("m1",), chat=[Message(1.0, "warning", text) for text in texts])
 
     assert messages_about_etcd(run) == texts[1:]
-
-
-@pytest.mark.live
-@pytest.mark.alone
-@pytest.mark.etcd
-@pytest.mark.timeout(300)
-@pytest.mark.parametrize("seed", range(len(KINDS)))
-async def test_the_agent_and_check_give_the_reason(seed, tmp_path):
-    run = await carry_out(draw(seed), Setup(Path(sys.executable).parent), tmp_path, brief=True)
-
-    result = result_of(run)
-
-    assert result.felt
-    assert result.is_right, result

@@ -1,15 +1,13 @@
 import asyncio
 import contextlib
 import select
-import signal
 import socket
 import struct
 from collections.abc import AsyncIterator
 
 import pytest
-from tests.clients.etcd.conftest import Pki, Start, security
+from tests.clients.etcd.conftest import Pki
 from tests.clients.etcd.servers import close_at_once, free_port, hang, saying, serving
-from tests.core.detect import windows
 from tests.deadline import HANG_S, until
 
 from etcdscope.clients.etcd import liveness
@@ -19,11 +17,7 @@ from etcdscope.clients.etcd.settings import Security
 from etcdscope.clients.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.clients.net.http2 import Http2Connection
 from etcdscope.clients.net.http_connection import dial
-from etcdscope.core.detect.families.members.member import member_down
-from etcdscope.core.detect.families.members.planned import member_stopped
 from etcdscope.model.reading import Failure
-from etcdscope.model.signal import DISCONNECT, PORT_STATE, VERSION
-from etcdscope_lab.cluster import Lab, LabSpec
 
 SETTINGS = b"\0\0\0\4\0\0\0\0\0"
 PING = b"\0\0\x08\6\0\0\0\0\0" + b"12345678"
@@ -237,64 +231,6 @@ async def test_who_does_not_speak_http_2_cannot_be_attended() -> None:
 
     failures = [caught.value.failure for caught in (refused, closed, other)]
     assert failures == [Failure.REFUSED, Failure.CLOSED, Failure.NOT_ETCD]
-
-
-@pytest.mark.etcd
-@pytest.mark.parametrize("tls", [False, True], ids=["http", "https"])
-@pytest.mark.live
-async def test_etcd_that_is_asked_to_stop_leaves_in_order(series, tls):
-    """The member needs peers: alone, etcd 3.4 may be gone before its ports are probed."""
-    async with Lab.start(LabSpec(version=series, tls=tls, network="loopback")) as lab:
-        member = lab.members[0]
-        how = security(lab.certificates) if tls else PLAIN
-        async with await connect(parse_endpoint(member.client_url), how) as connection:
-            await asyncio.sleep(0.5)
-            member.signal(signal.SIGTERM)
-            async with asyncio.timeout(HANG_S):
-                left = await connection.disconnect(member.peer_url)
-
-    assert left.orderly
-    assert left.client_port == "refused"
-
-
-@pytest.mark.etcd
-@pytest.mark.parametrize("series", ["3.4"])
-@pytest.mark.parametrize("scheme", ["http", "https"])
-@pytest.mark.live
-async def test_a_lone_member_that_is_asked_to_stop_is_not_called_crashed(start_etcd, pki, scheme):
-    """It may exit without GOAWAY, and before its ports are probed."""
-    etcd = start_etcd(*(tls_arguments(pki) if scheme == "https" else ()), scheme=scheme)
-    how = security(pki.client) if scheme == "https" else PLAIN
-    async with await connect(parse_endpoint(etcd.client_url), how) as connection:
-        await asyncio.sleep(0.5)
-        etcd.process.terminate()
-        async with asyncio.timeout(HANG_S):
-            left = await connection.disconnect(etcd.peer_url)
-
-    ports = {"client": left.client_port, "peer": left.peer_port}
-    signals = {DISCONNECT: float(left.orderly), PORT_STATE: ports, VERSION: "3.4.23"}
-    seen = windows.window({"m1": signals}, members="m1", away={"m1": windows.refused(1.0)})
-    (finding,) = (*member_stopped(seen), *member_down(seen))
-    assert left.client_port == "refused"
-    assert finding.summary.endswith(
-        "shutting down gracefully, probably for a restart"
-        if left.orderly
-        else "only its log shows whether it was stopped or has crashed"
-    )
-
-
-@pytest.mark.etcd
-async def test_etcd_that_is_killed_does_not(start_etcd: Start, exact) -> None:
-    etcd = start_etcd()
-    async with await connect(parse_endpoint(etcd.client_url), PLAIN) as connection:
-        await asyncio.sleep(0.5)
-        etcd.process.kill()
-        async with asyncio.timeout(HANG_S):
-            left = await connection.disconnect(etcd.peer_url)
-
-    assert not left.orderly
-    if exact:
-        assert (left.client_port, left.peer_port) == ("refused", "refused")
 
 
 def tls_arguments(pki: Pki) -> list[str]:

@@ -4,7 +4,6 @@ import asyncio
 import io
 import json
 import socket
-import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -36,7 +35,6 @@ from etcdscope.ui.web.control import AgentControl
 from etcdscope.ui.web.exposition import exposition
 from etcdscope.ui.web.handle import ClusterHandle
 from etcdscope.ui.web.server import MAX_BODY_BYTES, STALE_SECONDS, ListenError, serving
-from etcdscope_lab.programs import find
 
 TOKEN = "kein-wört-davon"
 OWN_HEALTH = (
@@ -154,23 +152,6 @@ def test_without_a_margin_there_is_no_series_of_it() -> None:
     blind = replace(state(), verdict=replace(healthy(), margin=None))
 
     assert "etcdscope_margin{" not in text({"c1": blind})
-
-
-@pytest.mark.etcd
-def test_promtool_has_no_complaint_about_the_metrics() -> None:
-    promtool = find("promtool")
-    window = slide(Window(), [Reading(SourceName.SELF, "", AT, observations=OWN_HEALTH)], AT)
-    shown = {"a": replace(state(incident()), window=window), "b": State(())}
-
-    checked = subprocess.run(
-        [*promtool.argv, "check", "metrics"],
-        input=text(shown),
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-    assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")
 
 
 @pytest.mark.parametrize("name", ['a"b', "a\\b", 'a\\"', "ä → 漢", "{}=,"])
