@@ -8,6 +8,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 MAP = ROOT / "ARCHITECTURE.md"
+DETAILS = ROOT / "docs/contributing/code-map.md"
 PACKAGE = ROOT / "src" / "etcdscope"
 # Code that has a slash in it or ends like a file: `core/detect/catalog.py`, `tests/scenarios/`.
 _PATH = re.compile(r"`([\w.*<>-]+(?:/[\w.*<>-]*)+|[\w-]+\.(?:py|toml|md|txt))`")
@@ -21,7 +22,7 @@ def text() -> str:
 
 
 def named() -> list[str]:
-    return sorted(set(_PATH.findall(text()))) if MAP.exists() else []
+    return sorted(set(_PATH.findall(text() + DETAILS.read_text()))) if MAP.exists() else []
 
 
 def test_the_map_is_there() -> None:
@@ -46,6 +47,10 @@ def test_the_map_names_every_room(room: str) -> None:
 @pytest.mark.parametrize("hall", HALLS)
 def test_the_map_names_every_module_outside_the_rooms(hall: str) -> None:
     assert hall in text(), f"ARCHITECTURE.md does not name {hall}"
+
+
+def test_the_first_level_has_at_most_twelve_packages() -> None:
+    assert len(ROOMS) <= 12, ROOMS
 
 
 def test_one_public_class_name_stands_for_one_thing() -> None:
