@@ -83,7 +83,7 @@ for _position, (_heading, _commands) in enumerate(COMMANDS.items()):
             f"{_PACKAGE}.{_function}", name=_name, sort_key=_order, group=_group, help=_help
         )
 app.command(
-    f"{_PACKAGE}.setup.completion:install_completion",
+    f"{_PACKAGE}.completion:install_completion",
     name="--install-completion",
     group=FLAGS,
     help="Installs completion of commands, flags and paths.",
