@@ -227,6 +227,8 @@ class Post:
                 f"{self.origin} cannot be reached: receivers need an HTTP or SOCKS5 proxy;"
                 " correct HTTPS_PROXY and HTTP_PROXY, or add the host to NO_PROXY"
             )
+        unreachable: tuple[type[Exception], ...] = (aiohttp.ClientError, OSError, ValueError)
+        unreachable += proxy_errors(self._proxy)
         try:
             if self._session is None:
                 self._tls = tls_context() if self.receiver.url.startswith("https:") else None
@@ -243,7 +245,7 @@ class Post:
         except aiohttp.ClientSSLError as error:
             await self.close()  # the next request loads the CA certificates again
             raise DeliveryError(secrets.redact(f"{self.origin}: TLS failed: {error}")) from None
-        except (aiohttp.ClientError, OSError, ValueError, *proxy_errors(self._proxy)) as error:
+        except unreachable as error:
             # str() of a ClientResponseError contains the whole URL, its message does not.
             reason = _truncate(secrets.redact(getattr(error, "message", str(error))))
             via = f" through the proxy {Receiver(self._proxy).origin}" if self._proxy else ""

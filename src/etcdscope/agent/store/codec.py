@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import repeat
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 
@@ -279,7 +279,8 @@ def _as_frame_error() -> Iterator[None]:
 
 
 def _unzipped(data: bytes) -> bytes:
-    size = zstd.get_frame_info(data).decompressed_size
+    # The library's types omit that a frame may have no size.
+    size = cast("int | None", zstd.get_frame_info(data).decompressed_size)
     if size is None or size > zstd.MAX_FRAME_BYTES:
         raise FrameError("the frame has no size, or is too large")
     return zstd.decompress_frame(data)
