@@ -35,6 +35,7 @@ from tests.agent.wiring.hostile import (
 )
 from tests.clients.etcd.servers import free_port
 from tests.deadline import until
+from tests.directories import own_state_directory
 from tests.system.e2e.agents import Agent, Receiver, configured
 
 from bench.faults.facts import SERIOUS, Notice
@@ -273,4 +274,5 @@ if __name__ == "__main__":
     asked = parse_go_duration((sys.argv[1:] or ["2h"])[0])
     if not asked:
         sys.exit("bench.soak: for how long? Write 2h or 25m.")
-    sys.exit(asyncio.run(soak(asked)))
+    with own_state_directory():
+        sys.exit(asyncio.run(soak(asked)))

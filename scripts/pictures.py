@@ -19,6 +19,7 @@ from playwright.async_api import Page
 from rich.console import Console
 from rich.terminal_theme import SVG_EXPORT_THEME
 from rich.text import Text
+from tests.directories import own_state_directory
 from tests.system.e2e.agents import Agent, configured
 from tests.system.e2e.commands import PROGRAM, run
 
@@ -167,4 +168,5 @@ async def save(page: Page, name: str, height_pixels: int) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1:]))
+    with own_state_directory():
+        asyncio.run(main(sys.argv[1:]))

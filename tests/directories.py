@@ -3,6 +3,8 @@
 import os
 import shutil
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 MEMORY = Path("/dev/shm")
@@ -21,3 +23,11 @@ def keep_temporary_files_in_memory():
     )
     if usable:
         tempfile.tempdir = os.environ["TMPDIR"] = str(MEMORY)
+
+
+@contextmanager
+def own_state_directory() -> Iterator[None]:
+    """Keep the agents that this process starts out of the user's own state directory."""
+    with tempfile.TemporaryDirectory(prefix="state-") as state:
+        os.environ["XDG_STATE_HOME"] = state
+        yield

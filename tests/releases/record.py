@@ -6,7 +6,6 @@ Usage: python -m tests.releases.record NAME
 import asyncio
 import json
 import lzma
-import os
 import shutil
 import sys
 import tarfile
@@ -17,6 +16,7 @@ from tempfile import TemporaryDirectory
 import msgspec
 from tests.agent.store.test_summaries import run_agent
 from tests.agent.store.weeks import DAY
+from tests.directories import own_state_directory
 from tests.releases.inventory import documented
 from tests.releases.record_pair import observe_as_pair
 from tests.releases.specimens import specimens
@@ -128,6 +128,5 @@ async def main(name):
 
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as state:
-        os.environ["XDG_STATE_HOME"] = state  # the agents must not use that of the user
+    with own_state_directory():
         asyncio.run(main(sys.argv[1]))
