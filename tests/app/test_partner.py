@@ -50,7 +50,6 @@ def test_a_wrong_url_stops_the_start(url):
         (401, "", "rejects the token"),
         (200, "{}", "like etcdscope"),
         (502, "<p>", "like etcdscope"),
-        (400, '{"error": "Unknown parameter version."}', "different versions. Upgrade both"),
     ],
 )
 async def test_an_unusable_response_has_a_reason(status, body, reason):
@@ -79,7 +78,7 @@ async def test_only_a_partner_of_the_same_version_can_hold_back_a_message(
     is_same, monkeypatch, caplog
 ):
     if not is_same:
-        monkeypatch.setattr("etcdscope.app.partner.__version__", "99.0.0")
+        monkeypatch.setattr("etcdscope.ui.federation.agent.USER_AGENT", "etcdscope/99.0.0")
     outbox = make(replace(receiver(), summarizes=True))
     (chat,) = outbox.deliveries
     async with agent_with_a_silence() as url:
@@ -92,18 +91,18 @@ async def test_only_a_partner_of_the_same_version_can_hold_back_a_message(
     released = await chat.gate.release(stopping=False)
 
     assert released == (0 if is_same else 1)
-    assert ("run different versions. Upgrade both agents." in caplog.text) is not is_same
+    assert ("Upgrade agents and commands together" in caplog.text) is not is_same
 
 
 @pytest.mark.parametrize(
-    ("query", "status"),
-    [("?process=&messages=0&silences=0", 409), ("", 200)],
+    ("caller", "status"),
+    [("etcdscope", 412), ("curl/8.14.1", 200)],
     ids=["an agent of 0.7.0 or older", "a person"],
 )
-async def test_an_agent_that_names_no_version_gets_no_silences(query, status):
+async def test_an_agent_that_names_no_version_gets_no_silences(caller, status):
     async with (
         agent_with_a_silence() as url,
-        aiohttp.request("GET", f"{url}/api/v1/pair{query}") as response,
+        aiohttp.request("GET", f"{url}/api/v1/pair", headers={"User-Agent": caller}) as response,
     ):
         assert (response.status, "silences" in await response.json()) == (status, status == 200)
 

@@ -6,7 +6,6 @@ from urllib.parse import urlencode
 
 from msgspec.structs import asdict
 
-from etcdscope import __version__
 from etcdscope.agent.sinks.pair.partner import PartnerError
 from etcdscope.agent.sinks.pair.status import PairCursor, PairStatus
 from etcdscope.agent.wiring.agent_address import AgentAddress
@@ -14,7 +13,6 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_port, split_url
 from etcdscope.ui.federation.agent import RemoteAgent
 from etcdscope.ui.web.answers import Refusal
-from etcdscope.ui.web.pair import OTHER_VERSION
 
 
 class HttpPartner:
@@ -36,12 +34,11 @@ class HttpPartner:
         self._agent.address = replace(self._agent.address, token=token)
 
     async def status(self, cursor: PairCursor) -> PairStatus:
-        path = f"/pair?{urlencode({**asdict(cursor), 'version': __version__})}"
+        path = f"/pair?{urlencode(asdict(cursor))}"
         try:
             return await self._agent.call("GET", path, None, PairStatus)
         except Refusal as refusal:
-            # Only another version rejects the parameters.
-            raise PartnerError(OTHER_VERSION if refusal.status == 400 else str(refusal)) from None
+            raise PartnerError(str(refusal)) from None
 
     async def close(self) -> None:
         await self._agent.close()

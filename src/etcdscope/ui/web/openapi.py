@@ -54,7 +54,6 @@ _QUERY_PARAMETERS: Mapping[str, str] = {
     "process": "From the cursor of the previous response: the process that gave it.",
     "messages": "From that cursor: leaves out the messages that it had.",
     "silences": "From that cursor: leaves out the silences unless one has changed.",
-    "version": "The version of the agent that asks. Any other parameter requires it.",
 }
 _EVENTS = """Server-sent events, each with an `id` but the first:
 

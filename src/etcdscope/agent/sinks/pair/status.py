@@ -18,12 +18,6 @@ class PairCursor(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     silences: Annotated[int, Meta(ge=0)] = 0
 
 
-class PairQuery(PairCursor, frozen=True, kw_only=True):
-    """``version``: of the agent that asks. Another version may misread messages and silences."""
-
-    version: Annotated[str, Meta(max_length=64)] = ""
-
-
 class PairStatus(Struct, frozen=True, kw_only=True):
     """One agent of a pair. Times are on its own clock, which shows ``now``.
 
