@@ -5,7 +5,7 @@ The public Python API is what this module exports; docs/python.md describes it.
 
 from importlib import import_module
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 # Imported on first use, so that the command line does not pay for them. __init__.pyi has the types.
 __all__ = [

@@ -21,4 +21,4 @@ secretGenerator:
     options: {disableNameSuffixHash: true}
 images:
   - name: etcdscope
-    newTag: 0.7.0
+    newTag: 0.8.0
