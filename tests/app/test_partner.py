@@ -91,7 +91,7 @@ async def test_only_a_partner_of_the_same_version_can_hold_back_a_message(
     released = await chat.gate.release(stopping=False)
 
     assert released == (0 if is_same else 1)
-    assert ("Upgrade agents and commands together" in caplog.text) is not is_same
+    assert ("upgrade agents and commands together" in caplog.text) is not is_same
 
 
 @pytest.mark.parametrize(
