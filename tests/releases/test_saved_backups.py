@@ -23,6 +23,8 @@ OPEN = [
     "0.6.0/compressed",
     "0.7.0/plain",
     "0.7.0/compressed",
+    "0.8.0/plain",
+    "0.8.0/compressed",
 ]
 ALL = [
     *OPEN,
@@ -31,6 +33,7 @@ ALL = [
     "0.5.0/encrypted",
     "0.6.0/encrypted",
     "0.7.0/encrypted",
+    "0.8.0/encrypted",
 ]
 
 
