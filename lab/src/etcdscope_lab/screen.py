@@ -16,7 +16,7 @@ from etcdscope.model.text.formatting import clock, duration
 from etcdscope.model.timeseries.window import Window
 from etcdscope.output.terminal.lines import fold, line
 from etcdscope.output.terminal.symbols import DIM, marks
-from etcdscope.ui.top import member_table as table
+from etcdscope.ui.top import member_table
 from etcdscope.ui.top.headline import cut, heading, headline, incident_row, rule
 from etcdscope.ui.top.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest
 
@@ -59,8 +59,8 @@ def screen(shown: Shown, width: int, height: int) -> list[Text]:
     top += [*headline(verdict, shown.state.incidents, shown.now, width), across]
     if not verdict.members:
         return _fitted(top, foot, height)
-    members = table.rows(verdict, width)
-    top += [table.heading(width), *(row for _, row in members), across]
+    members = member_table.rows(verdict, width)
+    top += [member_table.heading(width), *(row for _, row in members), across]
     charts = list(_charts(shown.state.window, verdict, width))
     if len(top) + len(charts) + len(foot) + 4 <= height:
         top += [*charts, across]
@@ -81,7 +81,9 @@ def _charts(window: Window, verdict: Verdict, width: int) -> Iterator[Text]:
     answers = {m.id: slowest(_seen(window, m.id, STATUS_SECONDS), axis) for m in members}
     tallest = max([CALM, *(v for row in answers.values() for v in row if v is not None)])
     for index, member in enumerate(members):
-        text = table.marked(member, signs[member.id]).append_text(bars(answers[member.id], tallest))
+        text = member_table.marked(member, signs[member.id]).append_text(
+            bars(answers[member.id], tallest)
+        )
         label = f"≤ {duration(tallest)}" if index == 0 else ""
         text.append(f" {label:9} roles ", style=DIM)
         text.append_text(role_chart(latest(_seen(window, member.id, RAFT_STATE), axis)))

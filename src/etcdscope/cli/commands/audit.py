@@ -68,7 +68,7 @@ def audit(
     A danger is a failed check; advice is not. With --agent, the agent audits, with its history.
     Several clusters get one line each, and the code of the worst.
     """
-    from etcdscope.tools.audit import text as surface
+    from etcdscope.tools.audit import text as audit_text
     from etcdscope.tools.audit.encryption import PREFIXES
     from etcdscope.tools.audit.policy import AuditPolicy, skipped_ids
 
@@ -102,9 +102,9 @@ def audit(
     else:
         report = _of_cluster(cluster, file, policy)
     if json or sarif:
-        write_json(surface.sarif(report) if sarif else report)
+        write_json(audit_text.sarif(report) if sarif else report)
     else:
-        output.write(lambda width: surface.text(report, width, verbose=verbose))
+        output.write(lambda width: audit_text.text(report, width, verbose=verbose))
     return report.exit_code(strict=strict)
 
 

@@ -50,13 +50,13 @@ def print_verdict(
     else:
         from etcdscope.model.incident import needing_attention
         from etcdscope.output.terminal import text
-        from etcdscope.tools.check import text as brief
+        from etcdscope.tools.check import text as check_text
         from etcdscope.tools.check.short_check import NO_HISTORY
 
         is_brief = needing_attention(checked.incidents) and not verbose
         if not (is_brief or verbose):  # every check lacks a history, so that says nothing here
             found = (*found[:2], tuple(one for one in found[2] if one.why != NO_HISTORY))
-        render = brief.check if is_brief else partial(text.check, verbose=verbose)
+        render = check_text.check if is_brief else partial(text.check, verbose=verbose)
         notes = (*notices, *checked.notices)
         at, began = checked.at, checked.at - checked.seconds
         write(lambda width: render(*found, notices=notes, at=at, began=began, width=width), colour)

@@ -48,7 +48,7 @@ def upgrade(
     Exit code 0 ready, 1 ready with warnings, 2 not ready, 3 could not evaluate. Several
     clusters get one line each, and the code of the worst.
     """
-    from etcdscope.tools.upgrade import text as surface
+    from etcdscope.tools.upgrade import text as upgrade_text
     from etcdscope.tools.upgrade.command import upgrade as judge
 
     output.open_log()
@@ -63,14 +63,14 @@ def upgrade(
     ):
         results = examine_all(fleet, evaluate, lambda why: (_not_evaluated(release, why), ()))
         reports = {name: report for name, (report, _) in results.items()}
-        json_of = surface.objects if json else None
-        return print_fleet(reports, surface.fleet_line, json_of, output.color)
+        json_of = upgrade_text.objects if json else None
+        return print_fleet(reports, upgrade_text.fleet_line, json_of, output.color)
     settings, notices = settings_of(cluster, file=file)
     report, more = run(evaluate(settings))
     if json:
-        write_json(surface.objects(report))
+        write_json(upgrade_text.objects(report))
     else:
-        output.write(lambda width: surface.text(report, (*notices, *more), width))
+        output.write(lambda width: upgrade_text.text(report, (*notices, *more), width))
     return report.level.exit_code
 
 

@@ -1,4 +1,4 @@
-"""How every surface says that an incident is accepted."""
+"""How every view says that an incident is accepted."""
 
 from datetime import UTC
 

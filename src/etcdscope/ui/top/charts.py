@@ -10,7 +10,7 @@ from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count, duration
 from etcdscope.output.terminal.symbols import DIM, Sign, marks, number_style
-from etcdscope.ui.top import member_table as table
+from etcdscope.ui.top import member_table
 from etcdscope.ui.top.headline import cut
 from etcdscope.ui.top.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest
 from etcdscope.ui.top.timeline import ClusterSnapshot
@@ -99,7 +99,7 @@ def charts(
         )
     yield cut(heading.append("ROLES"), width)
     for lane in rows:
-        row = table.marked(lane.member, lane.sign)
+        row = member_table.marked(lane.member, lane.sign)
         for _, lines in sparklines:
             row.append_text(lines[lane.ids]).append(" " * _GAP)
         yield cut(row.append_text(roles(snapshots, lane.ids, axis)), width)

@@ -14,8 +14,7 @@ from etcdscope.model.text.formatting import clock, subject_label
 from etcdscope.output.terminal.lines import fold, line
 from etcdscope.output.terminal.symbols import BLIND, DIM
 from etcdscope.output.terminal.text import grouped, unobserved
-from etcdscope.ui.top import member_table as table
-from etcdscope.ui.top import timebar, traffic
+from etcdscope.ui.top import member_table, timebar, traffic
 from etcdscope.ui.top.headline import cut, heading, headline, incident_row
 from etcdscope.ui.top.row import Row, plain
 from etcdscope.ui.top.timeline import ClusterSnapshot, Timeline
@@ -87,10 +86,10 @@ def _with_fact(lines: Sequence[Text], fact: str, width: int) -> list[Text]:
 def members(snapshot: ClusterSnapshot, width: int) -> list[Row]:
     if not snapshot.verdict.members:
         return plain(Text("   No member has responded yet.", style=DIM))
-    listed = table.rows(snapshot.verdict, width)
+    listed = member_table.rows(snapshot.verdict, width)
     rows = [Row(Text(t.plain, DIM) if snapshot.stale else t, MEMBER + m.id) for m, t in listed]
     explained = () if snapshot.stale else high_values(snapshot.verdict.members_by_name, width)
-    return [*plain(table.heading(width)), *rows, *explained]
+    return [*plain(member_table.heading(width)), *rows, *explained]
 
 
 def high_values(states: Sequence[MemberState], width: int) -> list[Row]:

@@ -18,8 +18,7 @@ from etcdscope.output.terminal.text import (
     group_lines,
     grouped,
 )
-from etcdscope.ui.top import charts
-from etcdscope.ui.top import member_table as table
+from etcdscope.ui.top import charts, member_table
 from etcdscope.ui.top.cluster import INCIDENT, Cursor, high_values
 from etcdscope.ui.top.headline import cut, incident_row
 from etcdscope.ui.top.row import Row, plain
@@ -97,7 +96,7 @@ def _evidence_charts(cursor: Cursor, shown: Incident, width: int) -> list[Text]:
     signs = marks(snapshot.verdict)
     rows = list[Text]()
     for member in concerned:
-        name = Text(" ").append_text(table.marked(member, signs[member.id]))
+        name = Text(" ").append_text(member_table.marked(member, signs[member.id]))
         rows += charts.of_member(snapshots, member.id, charts.MEASURES[:2], axis, name)
     return [head, *(cut(row, width) for row in rows), Text()]
 

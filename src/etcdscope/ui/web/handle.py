@@ -1,4 +1,4 @@
-"""A cluster's state and history for the surfaces, without access to the engine."""
+"""A cluster's state and history for the web server, without access to the engine."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
