@@ -4,7 +4,13 @@ import pytest
 from tests.releases.record import RELEASES
 
 ARCHIVES = {path.name.removesuffix(".tar.xz"): path for path in sorted(RELEASES.glob("*.tar.xz"))}
-WITH_SERVICE_RECORD = [name for name in ARCHIVES if tuple(map(int, name.split(".")[:2])) >= (0, 7)]
+
+
+def series_of(name):
+    return tuple(map(int, name.split(".")[:2]))
+
+
+WITH_SERVICE_RECORD = [name for name in ARCHIVES if series_of(name) >= (0, 7)]
 
 
 def unpacked(name, directory):

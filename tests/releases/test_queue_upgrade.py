@@ -14,7 +14,7 @@ from tests.agent.sinks.receivers.test_remote_write import unpacked as from_snapp
 from tests.agent.sinks.services import AIOSMTPD_WARNING, mail_server, pagerduty
 from tests.agent.sinks.test_queue import saved
 from tests.agent.sinks.test_routing import queued, receiver
-from tests.releases.conftest import unpacked
+from tests.releases.conftest import ARCHIVES, series_of, unpacked
 from tests.releases.test_stored_data import sql
 
 from etcdscope.agent.sinks.compression import compress
@@ -91,6 +91,11 @@ class OldQueue:
 @pytest.fixture
 def old(release):
     return OldQueue(release / "single")
+
+
+before_queue_format_3 = pytest.mark.parametrize(
+    "release", [name for name in ARCHIVES if series_of(name) < (0, 8)], indirect=True
+)
 
 
 @pytest.mark.parametrize("continues", [True, False], ids=["continues", "is gone"])
@@ -200,6 +205,7 @@ async def test_a_chat_gets_the_warnings_of_version_0_1_but_not_its_notes(options
     assert f"[{warnings[0].cluster}] warning" in f"{there.requests[0]}"
 
 
+@before_queue_format_3
 async def test_remote_write_gets_the_requests_whether_or_not_they_were_compressed(old):
     old.sql("DELETE FROM queue WHERE seq > 2")
     old.sql("UPDATE queue SET body = iif(seq = 1, ?, ?)", b"\nold", compress(b"\nnew"))
@@ -262,6 +268,7 @@ async def test_an_incident_from_before_the_service_record_has_its_impact_as_its_
     assert {one.risk for one in lost[-2:]} == {impact}  # the saved incident gives the last one
 
 
+@before_queue_format_3
 async def test_an_interrupted_conversion_changes_nothing_and_is_repeated(old):
     old.sql("UPDATE queue SET sink = 'remote write' WHERE seq = 2")  # so that a row changes
     before = old.rows("SELECT * FROM queue"), old.records("incident")
