@@ -5,12 +5,11 @@ the agent would take it: readings are judged by all detectors, and written to a 
 """
 
 import asyncio
-import os
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, TemporaryFile
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -456,13 +455,11 @@ def done(coroutine: Coroutine[Any, Any, Answer]) -> Answer:
 
 @contextmanager
 def file(data: bytes) -> Iterator[Path]:
-    """Yield a file that is only in memory."""
-    number = os.memfd_create("fuzz")
-    try:
-        os.write(number, data)
-        yield Path(f"/proc/self/fd/{number}")
-    finally:
-        os.close(number)
+    """Yield a file that no crash leaves behind."""
+    with TemporaryFile() as unnamed:
+        unnamed.write(data)
+        unnamed.flush()
+        yield Path(f"/proc/self/fd/{unnamed.fileno()}")
 
 
 @contextmanager

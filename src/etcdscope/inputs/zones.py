@@ -20,7 +20,9 @@ def parse_zone(text: str, where: str) -> tzinfo:
     if name.lower() in known:
         return ZoneInfo(known[name.lower()])
     # The sign of Etc/GMT+2 is the opposite of that of GMT+2, so it is never suggested.
-    regional = [zone for zone in known if "/" in zone and not zone.startswith("etc/")]
+    # Names in lower case are other files of the database, such as posix/ and build/.
+    named = (zone for zone, spelled in known.items() if spelled[0].isupper())
+    regional = [zone for zone in named if "/" in zone and not zone.startswith("etc/")]
     cities = [zone for zone in regional if zone.endswith(f"/{name.lower()}")]
     similar = cities or get_close_matches(name.lower(), regional, 1, 0.8)
     advice = known[similar[0]] if similar else "UTC or a name such as Europe/Berlin"

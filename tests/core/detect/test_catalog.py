@@ -31,7 +31,7 @@ def test_ids_are_unique() -> None:
 def test_manual_says_what_must_be_known(detector: Detector) -> None:
     """One sentence, then what is measured, where, what it means; what it is not, what is next."""
     first, _, rest = detector.manual.partition("\n\n")
-    topics = re.findall(r"^ +(\w+): +\S", rest, re.MULTILINE)
+    topics = re.findall(r"^(\w+): +\S", rest, re.MULTILINE)
 
     assert first.endswith((".", ")."))
     assert topics[:3] == ["Signal", "Source", "Means"]

@@ -11,6 +11,7 @@ import pytest
 from etcdscope.core.reference import KINDS
 from etcdscope.core.reference.entries import OwnSteps
 from etcdscope.core.reference.tables import TABLES, files
+from etcdscope.model.public.json_schemas import dedent_descriptions
 
 ROOT = Path(__file__).parents[3]
 SCHEMAS = ROOT / "schemas" / "reference"
@@ -21,6 +22,7 @@ def made(table: str) -> dict[str, Any]:
     """Return the schema of a table's files."""
     entry = KINDS.get(table, OwnSteps if table == "steps" else str)  # a signal is a text
     schema = msgspec.json.schema(dict[str, entry])  # type: ignore[valid-type]
+    dedent_descriptions(schema.get("$defs", {}))
     whole = {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema}
     return json.loads(json.dumps(whole))  # type: ignore[no-any-return]
 

@@ -123,7 +123,7 @@ async def _exits(member: LabMember, *, within: float) -> bool:
 async def _stop_and_copy(on: Injection, member: LabMember) -> Path:
     """Stop the member and copy its data; return the copy, which heal deletes."""
     copy = member.data_dir.with_name(f"{member.name}.before")
-    on.undo.push_async_callback(asyncio.to_thread, shutil.rmtree, copy, True)
+    on.undo.push_async_callback(lambda: asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
     await member.stop()
     await asyncio.to_thread(shutil.copytree, member.data_dir, copy)
     return copy

@@ -5,9 +5,10 @@ The same rules apply to the lines of a scrape and to series queried from Prometh
 
 from array import array
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, reduce
 from itertools import chain, islice
 from math import inf
+from operator import add
 from typing import NamedTuple, TypeVar
 
 from etcdscope.model.reading import Histogram, Observation
@@ -47,7 +48,8 @@ class SeriesGroup(NamedTuple):
         return chain(self.sums, self.buckets)
 
     def observe(self, values: Sequence[float]) -> Observation:
-        total = sum(map(values.__getitem__, self.sums))
+        # As `sums` adds them. From Python 3.12 on, sum() would round differently.
+        total = reduce(add, map(values.__getitem__, self.sums), 0.0)
         if not self.bounds:
             return Observation(self.signal, total, self.key)
         bucket_values = map(values.__getitem__, self.buckets)

@@ -66,7 +66,7 @@ def transaction(connection: apsw.Connection) -> Iterator[None]:
 
 
 def rows(
-    connection: apsw.Connection, question: str, values: tuple[object, ...] = ()
+    connection: apsw.Connection, question: str, values: tuple[Any, ...] = ()
 ) -> list[tuple[Any, ...]]:
     return connection.execute(question, values).fetchall()
 

@@ -1,5 +1,6 @@
 """A detector: a pure function over a window, and what it declares about its findings."""
 
+import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Final, Literal, TypedDict, TypeVar, Unpack
@@ -177,7 +178,7 @@ class Detector(Struct, frozen=True, dict=True):
     @property
     def manual(self) -> str:
         """Return the manual page: the function's docstring."""
-        return self.function.__doc__ or ""
+        return inspect.getdoc(self.function) or ""
 
     def evaluate(
         self, window: Window, limits: Limits | None = None

@@ -1,5 +1,6 @@
 """Generates the JSON schemas of the public objects."""
 
+import inspect
 import re
 from collections.abc import Iterable
 from typing import Any, Final
@@ -56,6 +57,7 @@ def components(
     Model classes omit an empty string from the JSON, so such fields are described as optional.
     """
     refs, definitions = msgspec.json.schema_components(types, ref_template=references)
+    dedent_descriptions(definitions)
     for name in definitions.keys() & _PUBLISHED_NAMES.keys():
         fields = definitions[name]["properties"]
         fields |= {
@@ -65,6 +67,13 @@ def components(
     for class_name, schema_name in _PUBLISHED_NAMES.items():
         text = re.sub(rf'(?<=["/]){class_name}"', f'{schema_name}"', text)
     return msgspec.json.decode(text, type=tuple[tuple[dict[str, Any], ...], dict[str, Any]])
+
+
+def dedent_descriptions(definitions: dict[str, Any]) -> None:
+    """They are docstrings, which keep their indentation up to Python 3.12."""
+    for definition in definitions.values():
+        if "description" in definition:
+            definition["description"] = inspect.cleandoc(definition["description"])
 
 
 def _remove_null(part: Any) -> Any:  # noqa: ANN401  # any piece of a JSON schema

@@ -1,6 +1,5 @@
 """Pages of causes and signals."""
 
-import inspect
 from collections.abc import Callable, Iterable
 from functools import cache
 from itertools import filterfalse, islice
@@ -136,7 +135,7 @@ def _kind(signal: Signal) -> str:
 
 def _manual(known: Detector) -> tuple[str, dict[str, str]]:
     """Return the summary and the titled lines of a detector's docstring."""
-    sentence, _, rest = inspect.cleandoc(known.manual).partition("\n\n")
+    sentence, _, rest = known.manual.partition("\n\n")
     facts: dict[str, str] = {}
     title = ""
     for row in rest.splitlines():

@@ -1,6 +1,5 @@
 """Generates the OpenAPI document from the routes and the types of their responses."""
 
-import inspect
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -108,7 +107,7 @@ def _with_markdown(schemas: Mapping[str, Any]) -> dict[str, Any]:
     """Return the schemas by name, with their docstrings as Markdown."""
     return {
         name: schemas[name]
-        | {"description": inspect.cleandoc(schemas[name].get("description", "")).replace("``", "`")}
+        | {"description": schemas[name].get("description", "").replace("``", "`")}
         for name in sorted(schemas)
     }
 

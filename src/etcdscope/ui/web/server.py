@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
@@ -148,8 +149,9 @@ async def serving_routes(
         try:
             address = await stack.enter_async_context(connections.listen(server, host, port))
         except OSError as failure:
-            reason = (failure.strerror or str(failure)).rpartition(": ")[2].lower()
-            raise ListenError(f"Cannot listen on {listen}: {reason}.") from failure
+            code = failure.errno or 0  # negative for a name that does not resolve
+            reason = os.strerror(code) if code > 0 else failure.strerror or str(failure)
+            raise ListenError(f"Cannot listen on {listen}: {reason.lower()}.") from failure
         await stack.enter_async_context(hub.running())
         url = listen if listen.startswith("unix:") else _url(*address, tls=bool(tls))
         if ready:

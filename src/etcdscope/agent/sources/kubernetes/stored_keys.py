@@ -57,8 +57,8 @@ class WithStoredKeys:
         tasks = [asyncio.create_task(self._ask(url)) for url in set(self._endpoints())]
         try:
             with suppress(TimeoutError):
-                for task in asyncio.as_completed(tasks, timeout=TIMEOUT_SECONDS):
-                    if answer := await task:
+                for earliest in asyncio.as_completed(tasks, timeout=TIMEOUT_SECONDS):
+                    if answer := await earliest:
                         return answer
             return None
         finally:
