@@ -214,7 +214,7 @@ def pytest_collection_modifyitems(config, items):
 def _complete_markers(item):
     markers = {marker.name for marker in item.iter_markers()}
     if markers & {"etcd", "browser"}:
-        if not item.path.is_relative_to(Path(HERE, "system")):
+        if item.path.is_relative_to(HERE) and not item.path.is_relative_to(Path(HERE, "system")):
             raise pytest.UsageError(f"{item.nodeid} starts real programs: move it to tests/system.")
         item.add_marker("system")
         markers.add("system")

@@ -181,6 +181,8 @@ async def test_top(endpoint: str, monkeypatch: pytest.MonkeyPatch) -> None:
     async with terminal("top", "--endpoints", endpoint) as top:
         shown = await top.until(lambda screen: "Quorum lost" in screen and "MEMBER" in screen)
         top.press("r")
+        await top.until(lambda screen: "what to do" in screen)
+        top.press("\x1b[H")  # Home
         await top.until(lambda screen: "timeline" in screen)
 
     text = "".join(written)
