@@ -4,6 +4,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+NEXT_START_ENDPOINT: Final = "next start"
 # The name of the evidence that holds the repair of a problem.
 REPAIR: Final = "repair"
 RestartTopic = Literal["settings", "certificate", "authority", "data"]

@@ -172,3 +172,16 @@ def test_the_answer_on_the_host_is_what_a_restart_shows():
     command = [sys.executable, "-m", "bench.restarts", "--first=600", "--count=12"]
 
     assert subprocess.run(command, check=False).returncode == 0
+
+
+@pytest.mark.live
+@needs_root
+async def test_a_member_that_its_peers_reject_already_is_not_called_a_risk():
+    async with Lab.start(SPEC) as lab:
+        await lab.fault("other-authority", "m1")
+        checked = await run("check", "--json", *flags_of(lab, ",".join(lab.endpoints)))
+
+    of_etcd = [one for one in checked.json["incidents"] if one["subject"]["kind"] != "self"]
+    assert [one["cause"] for one in of_etcd if one["severity"] != "info"] == [
+        "certificate-mismatched"
+    ], checked.told

@@ -10,12 +10,11 @@ from tests.core.detect.windows import NOW, ago, counted, refused, window
 
 from etcdscope.cli import main
 from etcdscope.core.detect.catalog import DETECTORS
-from etcdscope.core.detect.facts.restart import NEXT_START_ENDPOINT
 from etcdscope.core.diagnose.step import State
 from etcdscope.model import signal as s
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.records import replace
-from etcdscope.model.restart import RestartOutlook, RestartProblem
+from etcdscope.model.restart import NEXT_START_ENDPOINT, RestartOutlook, RestartProblem
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_NODES, KUBERNETES
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline, SlowGrowth
 from etcdscope.model.values.kubernetes import BackupSnapshot, Node, Nodes

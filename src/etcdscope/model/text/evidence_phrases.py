@@ -34,6 +34,7 @@ RATES: Final[Mapping[str, str]] = {
 }
 PHRASES: Final[Mapping[str, str]] = {
     "agent_cpu_wait": "etcdscope waits for a CPU {}",
+    "also": "also: {}",
     "answers_lost": "{} unacknowledged",
     "apiserver_db_bytes": "the API server reports a database of {}",
     "apiserver_events_p99": "p99 of requests for events {}",
@@ -41,6 +42,7 @@ PHRASES: Final[Mapping[str, str]] = {
     "backup_age": "the last backup is {} old",
     "backup_bytes": "the backup has {}",
     "bytes_a_refusal": "{} received for each refused request",
+    "certificate_issuer_peer": "its peer certificate is from {}",
     "commits_per_second": "{} commits/s",
     "compaction_seconds": "a compaction takes {}",
     "db_bytes": "database size {}",
@@ -82,6 +84,7 @@ PHRASES: Final[Mapping[str, str]] = {
     "read_transaction_open": "a read transaction has been open for {}",
     "reads_hang": "reads hang for {}",
     "received_bytes_per_s": "receives {}/s",
+    "repair": "the repair: {}",
     "resident_bytes": "{} of memory",
     "revisions_kept": "{} revisions since the last compaction",
     "seconds_since_compaction": "the last compaction was {} ago",

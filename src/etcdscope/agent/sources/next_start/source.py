@@ -9,10 +9,11 @@ from etcdscope.agent.sources.next_start.target import start_targets
 from etcdscope.agent.sources.poll import Poll
 from etcdscope.clients.etcd import tls
 from etcdscope.clients.etcd.settings import Security
-from etcdscope.core.detect.facts.restart import NEXT_START_ENDPOINT, has_next_start
+from etcdscope.core.detect.facts.restart import has_next_start
 from etcdscope.model.protocols import Schedule, Source
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
+from etcdscope.model.restart import NEXT_START_ENDPOINT
 from etcdscope.model.signal import NEXT_START
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window

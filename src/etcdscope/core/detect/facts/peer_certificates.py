@@ -5,18 +5,61 @@ disk. Open connections are not checked again: a bad renewal does no harm until a
 """
 
 import ipaddress
+from math import inf
+from typing import Final
 
 from etcdscope.core.detect.facts.flags import flags
 from etcdscope.model.cluster import CLIENT_AUTH, SERVER_AUTH, Certificate, Member
-from etcdscope.model.signal import CERTIFICATE
+from etcdscope.model.restart import NEXT_START_ENDPOINT, RestartOutlook
+from etcdscope.model.signal import ACTIVE_PEERS, CERTIFICATE, NEXT_START
 from etcdscope.model.text.addresses import host_of
 from etcdscope.model.timeseries.window import Window
+
+# A restart during a certificate rotation disconnects peers for less than this.
+MIN_DISCONNECT_SECONDS: Final = 5.0
+# What the first scrape shows was so before the first handshake too.
+_FIRST_POLLS_SECONDS: Final = 2.0
+
+
+def presented_to_peers(window: Window, member: str) -> Certificate | None:
+    return window.typed_value(member, CERTIFICATE, Certificate, "peer")
 
 
 def peer_certificate(window: Window, member: str) -> Certificate | None:
     """Return None also for one of --peer-auto-tls, which peers do not verify."""
-    certificate = window.typed_value(member, CERTIFICATE, Certificate, "peer")
+    certificate = presented_to_peers(window, member)
     return None if certificate is None or certificate.self_signed else certificate
+
+
+def peers_that_shut_out(window: Window, member: str) -> list[str]:
+    """Return the peers that have lost a running member whose authority is not the majority's.
+
+    Different authorities alone are normal during a CA rotation.
+    """
+    own, handshake = peer_certificate(window, member), window.last(member, CERTIFICATE, "peer")
+    if own is None or handshake is None:
+        return []
+    presented = {m.id: one for m in window.members if (one := presented_to_peers(window, m.id))}
+    others = [peer for peer, one in presented.items() if one.authority != own.authority]
+    if 2 * len(others) <= len(presented):
+        return []
+    # A dry run that has seen the distrust leaves no doubt about a restart.
+    outlook = window.typed_value(NEXT_START_ENDPOINT, NEXT_START, RestartOutlook, member)
+    problems = outlook.problems if outlook else ()
+    is_proven = any(p.certain and (p.member, p.topic) == (member, "authority") for p in problems)
+    least = 0.0 if is_proven else MIN_DISCONNECT_SECONDS
+    # The handshake shows that the member was still running after the disconnect.
+    return [peer for peer in others if _lost_since(window, peer, member, least) <= handshake.at]
+
+
+def _lost_since(window: Window, peer: str, member: str, least_seconds: float) -> float:
+    """Return since when the peer has had no connection to the member, if that has lasted."""
+    latest = window.last(peer, ACTIVE_PEERS, member)
+    seconds = window.held_seconds(peer, ACTIVE_PEERS, 0.0, member)
+    if latest is None or latest.value or seconds < least_seconds:
+        return inf
+    since = latest.at - seconds
+    return window.began if since - window.began < _FIRST_POLLS_SECONDS else since
 
 
 def dials_with_peer_certificate(window: Window, member: str) -> bool | None:

@@ -4,16 +4,19 @@ from collections.abc import Iterator
 from typing import Final
 
 from etcdscope.core.detect.facts.hashes import confirmed_minority, latest_hash_comparison
-from etcdscope.core.detect.facts.peer_certificates import certificate_fault, peer_certificate_fault
+from etcdscope.core.detect.facts.peer_certificates import (
+    certificate_fault,
+    peer_certificate_fault,
+    peers_that_shut_out,
+)
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.restart import RestartOutlook, RestartProblem
+from etcdscope.model.restart import NEXT_START_ENDPOINT, RestartOutlook, RestartProblem
 from etcdscope.model.signal import CERTIFICATE, DB_FILE_DELETED, NEXT_START, PROC_PID
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
-NEXT_START_ENDPOINT: Final = "next start"
 _NEEDS_NO_RESTART: Final = "Replace the certificate first; etcd reads it without a restart."
 _CAUSES: Final = {"has expired": "certificate-expired", "is not valid yet": ""}
 _TLS_FAILURES: Final = (Failure.TLS_UNTRUSTED, Failure.TLS_REJECTED, Failure.TLS_EXPIRED)
@@ -118,8 +121,10 @@ def _of_certificates(window: Window, member: Member) -> Iterator[RestartProblem]
 
 
 def _with_cause(window: Window, problem: RestartProblem) -> RestartProblem:
-    """If etcdscope's own polls fail their handshakes, that has its incident already."""
-    if problem.topic == "certificate" and _fails_handshakes(window, problem.member):
+    """A certificate that fails connections already is no mere risk, and has its own incident."""
+    fails_polls = problem.topic == "certificate" and _fails_handshakes(window, problem.member)
+    is_about_tls = problem.topic in ("certificate", "authority")
+    if fails_polls or (is_about_tls and peers_that_shut_out(window, problem.member)):
         return replace(problem, cause="certificate-mismatched")
     return problem
 

@@ -40,7 +40,8 @@ def restart_would_fail(window: Window, limits: Limits) -> Iterator[Finding]:
              connections to 2379 and 2380.
     Means:   Somebody has changed a file since the member started. etcd reads most of them only at
              its start, and does not check open connections again.
-    Not:     a certificate that has expired or lacks a name, which has its own detector.
+    Not:     a certificate that has expired, lacks a name, or keeps the member out already. These
+             have their own detectors.
     """
     by_member: dict[str, list[RestartProblem]] = {}
     for member in window.members:

@@ -17,6 +17,9 @@ from etcdscope.core.detect.facts.peer_certificates import (
     dials_with_peer_certificate,
     missing_hosts,
     missing_usage,
+    peer_certificate,
+    peers_that_shut_out,
+    presented_to_peers,
 )
 from etcdscope.model.cluster import SERVER_AUTH, Certificate, Member
 from etcdscope.model.finding import CLUSTER, SELF, Evidence, Finding, Limits, Severity, Subject
@@ -24,7 +27,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.certificates import CRITICAL_SHARE, WARNING_SHARE, notice_seconds
 from etcdscope.model.reading import Failure
 from etcdscope.model.remedy import RENEW_CERTIFICATES, RESTART_AFTER_RENEWAL, restart_each
-from etcdscope.model.signal import ACTIVE_PEERS, AUTH_ON, CERTIFICATE, CERTIFICATE_END, MEMBER_LIST
+from etcdscope.model.signal import AUTH_ON, CERTIFICATE, CERTIFICATE_END, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.model.text.formatting import join_with_and, rough_duration
@@ -34,8 +37,6 @@ from etcdscope.model.timeseries.window import Window
 CERTIFICATE_FAILURES = frozenset({Failure.TLS_UNTRUSTED, Failure.TLS_REJECTED})
 # A failed handshake is retried at once, and a second failure rules out a transient error.
 MIN_HANDSHAKE_FAILURES = 2
-# A restart during a certificate rotation disconnects peers for less than this.
-MIN_DISCONNECT_SECONDS = 5.0
 # Missing TLS or authentication is a long-standing condition, so it is not reported at startup.
 INSECURE_REPORT_DELAY_SECONDS = 900.0
 PORT_DESCRIPTIONS = {
@@ -318,7 +319,7 @@ def certificate_mismatched(window: Window, limits: Limits) -> Iterator[Finding]:
             *_check_handshake(window, member),
             *_check_names(window, member, "peer", member.peer_urls),
             *_check_names(window, member, "client", member.client_urls),
-            *_check_issuer(window, member, "peer"),
+            *_check_issuer(window, member),
             *_check_usage(window, member),
         ]
         if problems:
@@ -417,46 +418,24 @@ def _check_usage(window: Window, member: Member) -> Iterator[_Problem]:
     yield "peer", problem, (evidence,)
 
 
-def _check_issuer(window: Window, member: Member, port: str) -> Iterator[_Problem]:
-    """Yield a problem if the issuer differs from the majority's and a peer has lost the member.
-
-    Different issuers alone are normal during a CA rotation.
-    """
-    presented = {
-        m.id: c
-        for m in window.members
-        if (c := window.typed_value(m.id, CERTIFICATE, Certificate, port))
-    }
-    certificate = presented.get(member.id)
-    if certificate is None or certificate.self_signed:
+def _check_issuer(window: Window, member: Member) -> Iterator[_Problem]:
+    if not (peers := peers_that_shut_out(window, member.id)):
         return
-    others = [m for m, c in presented.items() if c.authority != certificate.authority]
-    last_handshake = window.last(member.id, CERTIFICATE, port)
-    disconnected_peers = [
-        m
-        for m in others
-        if (inactive_seconds := window.held_seconds(m, ACTIVE_PEERS, 0.0, member.id))
-        >= MIN_DISCONNECT_SECONDS
-        and last_handshake
-        and last_handshake.at
-        > window.now - inactive_seconds  # the member was still running after the disconnect
-    ]
-    if 2 * len(others) <= len(presented) or not disconnected_peers:
-        return
-    issuer = presented[others[0]].issuer
+    own, theirs = peer_certificate(window, member.id), presented_to_peers(window, peers[0])
+    assert own
+    assert theirs
     problem = (
-        f"presents a certificate {PORT_DESCRIPTIONS[port]} issued by"
-        f" '{certificate.issuer}', the others by '{issuer}'"
+        f"presents a certificate {PORT_DESCRIPTIONS['peer']} issued by"
+        f" '{own.issuer}', the others by '{theirs.issuer}'"
     )
     evidence = Evidence(
-        f"certificate_issuer_{port}",
-        certificate.issuer,
+        "certificate_issuer_peer",
+        own.issuer,
         source=CERTIFICATE.source,
         member=member.id,
-        says=f"the others have {issuer}; {window.label(disconnected_peers[0])} has"
-        " lost this member",
+        says=f"the others have {theirs.issuer}; {window.label(peers[0])} has lost this member",
     )
-    yield port, problem, (evidence,)
+    yield "peer", problem, (evidence,)
 
 
 # --- open access ---------------------------------------------------------------------------------
