@@ -56,7 +56,7 @@ def _lost_since(window: Window, peer: str, member: str, least_seconds: float) ->
     """Return since when the peer has had no connection to the member, if that has lasted."""
     latest = window.last(peer, ACTIVE_PEERS, member)
     seconds = window.held_seconds(peer, ACTIVE_PEERS, 0.0, member)
-    if latest is None or latest.value or seconds < least_seconds:
+    if latest is None or latest.value != 0 or seconds < least_seconds:
         return inf
     since = latest.at - seconds
     return window.began if since - window.began < _FIRST_POLLS_SECONDS else since
