@@ -8,8 +8,9 @@ from etcdscope.core.diagnose.holding.rules import present_faults
 from etcdscope.core.diagnose.lifecycle.phases import Phase
 from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.core.diagnose.tracks import NO_DETECTOR, Track
-from etcdscope.model.finding import Evidence, Finding, Severity, Subject
+from etcdscope.model.finding import CLUSTER, Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -193,3 +194,25 @@ def test_slow_reads_do_not_resolve_when_no_read_returns_at_all(reads, goes_on):
     )
 
     assert bool(faults(window({"m2": reads}), tracking).unobserved) == goes_on
+
+
+@pytest.mark.parametrize(
+    ("members", "seconds", "waits"),
+    [
+        pytest.param("", 3, True, id="members answer before their list is read"),
+        pytest.param("", 40, False, id="the list cannot be read"),
+        pytest.param("m1 m2 m3", 3, False, id="the list is read"),
+    ],
+)
+def test_an_outage_across_a_restart_ends_only_when_a_restore_would_show(members, seconds, waits):
+    cause = "cluster-unreachable"
+    finding = Finding(CLUSTER, Severity.CRITICAL, "nobody answers", (), detector=cause)
+    track = Track(finding, NOW - 90, NOW - seconds, 3.0, NOW - seconds)
+    incident = Incident("1", "c", cause, CLUSTER, Severity.CRITICAL, "", 0.9, NOW, NOW, ())
+    one = OpenIncident(incident, frozenset({finding.key}), Phase.ACTIVE)
+    seen = window(members=members, targets=[look("status", "m1")])
+    seen = replace(seen, persisted=PersistedState(members=(KnownMember("m1", "m1"),)))
+
+    present = faults(seen, Tracking({finding.key: track}, (one,)))
+
+    assert ("kept its data" in present.recovering.get(finding.key, "")) is waits

@@ -5,11 +5,13 @@ from collections.abc import Mapping
 from etcdscope.core.detect.facts.leader import leader, leader_reported_by
 from etcdscope.core.detect.facts.replication import replication_lag
 from etcdscope.core.detect.facts.shutdown import disconnects
+from etcdscope.core.detect.families.consensus.quorum import cluster_unreachable
 from etcdscope.core.detect.status.absence import RECOVERY_STABLE_SECONDS
 from etcdscope.core.detect.status.members import status
 from etcdscope.core.diagnose.causes import DISTURBING, SYMPTOMS
 from etcdscope.core.diagnose.holding.case import Recovering, Undetected
 from etcdscope.core.diagnose.impact import awaited_controllers
+from etcdscope.core.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.signal import (
@@ -33,11 +35,17 @@ def controllers_not_back(case: Undetected) -> Recovering | None:
 
 
 def data_not_judged(case: Undetected) -> Recovering | None:
-    """etcd has just returned with another id or a lower revision, and may have lost its data."""
-    window = case.window
+    """etcd has just returned, and may have lost its data.
+
+    It has another id or a lower revision, or its members are not known yet, so neither would show.
+    """
+    window, track = case.window, case.track
     changes = (one for one in window.persisted.changes if one.what in ("cluster", "revision"))
     is_new = any(0 <= window.now - one.at < DATA_JUDGED_SECONDS for one in changes)
-    if is_new and case.incident.severity > Severity.INFO:
+    was_unreachable = case.incident.cause == cluster_unreachable.id
+    is_recent = track is not None and window.now - track.observed < RECOVERY_SECONDS
+    is_unlisted = was_unreachable and is_recent and window.persisted.members and not window.members
+    if (is_new or is_unlisted) and case.incident.severity > Severity.INFO:
         return Recovering("it is not known yet whether etcd has kept its data")
     return None
 
