@@ -166,15 +166,20 @@ exhaustive: $(VENV)/dev ## the other long unit tests: all recordings, and thousa
 system-tests: $(VENV)/dev browser
 	$(system_tests)
 
+# The stages of `make test-live`. They run one by one, since a busy machine has faults of its own.
+STAGES ?= compute browser faults alone variants
+live_compute := -m "nightly and not system" $(LANES)
+live_browser := -m "browser and (live or nightly)"
+live_faults := -m "live and not browser and not alone" $(SYSTEM_LANES)
+live_alone := -m "live and not browser and alone"
+live_variants := -m "nightly and system and not live and not browser" $(SYSTEM_LANES)
+selection_of = $(or $(live_$(1)),$(error there is no stage $(1)))
+
 .PHONY: test-live
-test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters, and the rest of each matrix; needs root and a quiet machine
+test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters, and the rest of each matrix; needs root and a quiet machine; STAGES=faults runs one stage
 	$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
-	$(call in_background,$(IDLE_PYTEST) -m "nightly and not system" $(LANES))
 	failed=0
-	$(PYTEST) -m "browser and (live or nightly)" || failed=1
-	$(PYTEST) -m "live and not browser and not alone" $(SYSTEM_LANES) || failed=1
-	$(PYTEST) -m "live and not browser and alone" || failed=1
-	$(PYTEST) -m "nightly and system and not live and not browser" $(SYSTEM_LANES) || failed=1
+	$(foreach stage,$(STAGES),$(PYTEST) $(call selection_of,$(stage)) || failed=1;)
 	exit $$failed
 
 .PHONY: drill

@@ -38,6 +38,7 @@ async def test_the_leader_stays_if_its_followers_cannot_reach_each_other(damage,
 
 
 @pytest.mark.live
+@pytest.mark.alone  # it asks about all members at once, each in a process
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_an_approved_stop_keeps_the_cluster_writable_and_the_member_returns(seed):
     trial = await run_trial(draw(seed), version=SERIES)
