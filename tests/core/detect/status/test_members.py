@@ -229,3 +229,31 @@ def test_a_stall_ends_only_with_a_read_or_a_write(pattern, applied, service):
     seen = cluster(reads(pattern) | {APPLIED_INDEX: applied}, before=stalled)
 
     assert status(seen, "m3").service == service
+
+
+@pytest.mark.parametrize(
+    ("urls", "ports", "condition"),
+    [
+        pytest.param(1, {"client": ago((0.1, "refused"))}, Condition.UNKNOWN, id="first refusal"),
+        pytest.param(1, {"client": ago((1.5, "refused"))}, Condition.DOWN, id="it has lasted"),
+        pytest.param(
+            1,
+            {"client": ago((0.1, "refused")), "peer": ago((0.1, "refused"))},
+            Condition.DOWN,
+            id="the peer port refuses too",
+        ),
+        pytest.param(
+            2,
+            {"client": ago((0.2, "refused"), (0.1, "open")), "peer": ago((0.1, "open"))},
+            Condition.UNKNOWN,
+            id="its other URL accepts",
+        ),
+    ],
+)
+def test_a_url_that_has_never_worked_alone_proves_no_failure(urls, ports, condition):
+    seen = cluster({PORT_STATE: ports}, away=refused(None))
+    *others, m3 = seen.members
+    advertised = (*m3.client_urls, "http://m3:2378")[:urls]
+    seen = replace(seen, members=(*others, replace(m3, client_urls=advertised)))
+
+    assert status(seen, "m3").condition is condition

@@ -63,6 +63,8 @@ LEADER_PROPAGATION_SECONDS = 0.2
 # A member that has lost its leader requests votes at once. A scrape shows the replies within this
 # time.
 CAMPAIGN_SECONDS = 1.0
+# After a first refusal, the peer port and the other client URLs are tried within this time.
+FIRST_TRIES_SECONDS = 1.0
 
 
 def sighting(window: Window, member: str) -> Sighting:
@@ -70,6 +72,12 @@ def sighting(window: Window, member: str) -> Sighting:
         return _from_peers(window, member)
     if responds(window, member):
         return Sighting(_of_responding(window, member))
+    if _may_be_wrong_url(window, member):
+        return Sighting(Indication.NOT_ASKED)
+    return _of_absent(window, member)
+
+
+def _of_absent(window: Window, member: str) -> Sighting:
     refuses = port_state(window, member) is PortState.REFUSED
     seen = _of_refusing(window, member) if refuses else _of_silent(window, member)
     if not refuses and seen.heard is None and _is_back_unseen(window, member):
@@ -82,6 +90,19 @@ def sighting(window: Window, member: str) -> Sighting:
         return seen
     drains = refuses and seen.indication is not Indication.REFUSES
     return Sighting(Indication.CLIENT_PORT_CLOSED if drains else Indication.SHUT_DOWN, seen.heard)
+
+
+def _may_be_wrong_url(window: Window, member: str) -> bool:
+    """A client URL that has never worked says nothing until the other addresses were tried."""
+    listed, before = window.member(member), window.statuses.get(member)
+    if listed is None or window.last_response_at(member) is not None:
+        return False
+    is_judged = before is not None and before.condition is not Condition.UNKNOWN
+    if is_judged or window.now - refusing_since(window, member) >= FIRST_TRIES_SECONDS:
+        return False
+    awaits_peer_port = window.last(member, PORT_STATE, "peer") is None
+    refuses = port_state(window, member) is PortState.REFUSED
+    return len(listed.client_urls) > 1 or (refuses and awaits_peer_port)
 
 
 def _is_back_unseen(window: Window, member: str) -> bool:
