@@ -31,6 +31,7 @@ class ChatMessage:
 class Step:
     say: str
     run: str
+    alternative: str = ""
 
     @property
     def hosts(self) -> list[str]:
@@ -56,12 +57,16 @@ class Check:
         return "\n".join(step.get("run") or "" for step in steps if not step.get("alternative"))
 
     def steps(self, cause: str, beginning_at: str = "") -> list[Step]:
-        """Return the runbook of a cause, from the first step that has these words."""
+        """Return the runbook of a cause, from the first step that has these words.
+
+        An alternative ends where the next one begins.
+        """
         for incident in self.report["incidents"]:
             steps = _runbook(incident) if incident["cause"] == cause else []
             for position, step in enumerate(steps):
                 if beginning_at in step.say:
-                    return steps[position:]
+                    rest = steps[position:]
+                    return [one for one in rest if step.alternative in ("", one.alternative)]
         raise AssertionError(f"{cause} has no step {beginning_at!r}: {self.report['summary']}")
 
     def __str__(self) -> str:
@@ -79,4 +84,4 @@ def headline(incident: dict[str, Any]) -> str:
 
 def _runbook(incident: dict[str, Any]) -> list[Step]:
     steps = (step for step in incident["runbook"] if not step.get("verifies"))
-    return [Step(step["say"], step.get("run") or "") for step in steps]
+    return [Step(step["say"], step.get("run") or "", step.get("alternative", "")) for step in steps]
