@@ -16,6 +16,7 @@ from etcdscope.agent.store.charts import Wanted
 from etcdscope.agent.store.reader import HistoryReader
 from etcdscope.agent.views.incident_history import IncidentHistory
 from etcdscope.core.detect.scrape_catalog import scrape_detectors
+from etcdscope.core.detect.status.links import network
 from etcdscope.core.detect.status.members import statuses
 from etcdscope.core.diagnose.impact import can_harm_clients, with_impact
 from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
@@ -160,9 +161,13 @@ def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> 
         began=evaluations[0].now,
         interval=scrape_interval(evaluations, start.window.interval),
     )
-    for batch in _batches(evaluations):
+    # A cut link lowers the margin, and shows only from one scrape to the next.
+    may_be_cut = any("link-one-way" in (one.cause, *one.effects) for one in incidents)
+    for batch in [[one] for one in evaluations] if may_be_cut else _batches(evaluations):
         readings = [reading for evaluation in batch for reading in evaluation.readings]
         window = slide(window, readings, batch[-1].now)
+        if may_be_cut:
+            window = replace(window, statuses=statuses(window), network=network(window))
     window = replace(window, statuses=statuses_of(incidents), memo={})
     # The detectors, the verdict and the view need the same facts, and no reading will follow.
     window = replace(window, statuses=statuses(window), memo={})
