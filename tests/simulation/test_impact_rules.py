@@ -109,6 +109,21 @@ def test_an_effect_of_an_outage_does_not_report_the_controllers_again():
     assert "lost their leadership" in text
 
 
+def test_an_earlier_cut_is_not_blamed_for_the_controllers_of_a_lost_host():
+    story = """cluster m1 m2 m3 leader=m3
+        kubernetes
+        0s cp-2 leads-controllers
+        10s m1-m2 cut
+        30s m1-m2 repaired
+        32s m2 host-lost
+        70s end"""
+
+    ((title, text),) = told(run_scenario(parse(story), review=False))
+
+    assert title.endswith("etcd member m2 is down")
+    assert "lost their leadership" in text
+
+
 def test_a_planned_restart_of_the_controllers_sends_nothing():
     run = simulated("controllers-restarted")
 

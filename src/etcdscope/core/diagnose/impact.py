@@ -7,7 +7,7 @@ from typing import Final
 from etcdscope.core.diagnose.causes import HARM_CLIENTS, NETWORK
 from etcdscope.core.diagnose.risks import Redundancy
 from etcdscope.core.diagnose.titles.wording import is_about_service, with_present_effect
-from etcdscope.model.disruption import Disruption, Harm, ServiceRecord
+from etcdscope.model.disruption import CONTROLLER, Disruption, Harm, ServiceRecord
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.impact import hidden_starts, separate_outages
 from etcdscope.model.incident import Incident
@@ -18,6 +18,8 @@ from etcdscope.model.text.impact import controller_names, impact_text
 
 # The first sign of a fault may come this long after a disruption that it caused has ended.
 DETECTION_SECONDS: Final = 3.0
+# A controller renews its Lease for the last time at most this long before its API server fails.
+_RENEWAL_SECONDS: Final = 7.5
 # No fault of another member puts a member into one of these conditions.
 _OWN_REASONS: Final = frozenset(
     {
@@ -83,7 +85,7 @@ def awaited_controllers(incident: Incident) -> str:
 
 
 def _of_other_faults(incident: Incident, during: Sequence[Disruption]) -> list[Disruption]:
-    """Return the failures of other members that have their own reason, and of their API servers."""
+    """Return the failures of other members that have their own reason, and what these ended."""
     subject = incident.subject
     if subject.kind not in ("member", "link") or incident.outage_began_at:
         return []
@@ -93,7 +95,7 @@ def _of_other_faults(incident: Incident, during: Sequence[Disruption]) -> list[D
         one
         for one in stops
         if one.reason in _OWN_REASONS or (one.reason == Condition.ISOLATED and not spreads)
-        if not subject.touches(one.affected.name)
+        if not subject.touches(one.affected.name) or _is_later_fault_of_an_end(one, incident)
         if one.affected.name not in incident.failed_together
     ]
 
@@ -101,8 +103,21 @@ def _of_other_faults(incident: Incident, during: Sequence[Disruption]) -> list[D
         alike = [one for one in stops if abs(one.began - server.began) <= DETECTION_SECONDS]
         return bool(alike) and all(one in foreign for one in alike)
 
-    servers = (one for one in during if one.blocks_writes and one.affected.kind == "apiserver")
-    return [*foreign, *filter(is_foreign, servers)]
+    servers = [one for one in during if one.blocks_writes and one.affected.kind == "apiserver"]
+    foreign += [*filter(is_foreign, servers)]
+
+    def ends_by_others(controller: Disruption) -> bool:
+        near = [one for one in servers if abs(one.began - controller.began) <= _RENEWAL_SECONDS]
+        return bool(near) and all(one in foreign for one in near)
+
+    controllers = (one for one in during if one.affected.kind == CONTROLLER)
+    return [*foreign, *filter(ends_by_others, controllers)]
+
+
+def _is_later_fault_of_an_end(stop: Disruption, incident: Incident) -> bool:
+    """A link stops no process. An incident that began with that stop has found its link later."""
+    is_later = stop.began > incident.since + DETECTION_SECONDS
+    return incident.subject.kind == "link" and stop.reason in _OWN_REASONS and is_later
 
 
 def _is_worth_keeping(one: Disruption, *, sees_etcd: bool) -> bool:
