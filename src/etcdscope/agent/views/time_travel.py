@@ -18,6 +18,7 @@ from etcdscope.agent.views.incident_history import IncidentHistory
 from etcdscope.core.detect.scrape_catalog import scrape_detectors
 from etcdscope.core.detect.status.links import network
 from etcdscope.core.detect.status.members import statuses
+from etcdscope.core.diagnose.causes import CUT
 from etcdscope.core.diagnose.impact import can_harm_clients, with_impact
 from etcdscope.core.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.core.diagnose.member_state import statuses_of
@@ -162,7 +163,7 @@ def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> 
         interval=scrape_interval(evaluations, start.window.interval),
     )
     # A cut link lowers the margin, and shows only from one scrape to the next.
-    may_be_cut = any("link-one-way" in (one.cause, *one.effects) for one in incidents)
+    may_be_cut = any(not CUT.isdisjoint((one.cause, *one.effects)) for one in incidents)
     for batch in [[one] for one in evaluations] if may_be_cut else _batches(evaluations):
         readings = [reading for evaluation in batch for reading in evaluation.readings]
         window = slide(window, readings, batch[-1].now)
