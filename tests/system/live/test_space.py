@@ -36,6 +36,28 @@ async def test_a_disk_is_reported_with_its_cause(watched: WatchedLab, case: Case
     await breaks_and_heals(watched, case)
 
 
+async def test_a_leaders_disk_is_named_although_no_follower_can_take_over() -> None:
+    async with watching(LabSpec(version=SERIES, load=LoadSpec(rate=50))) as watched:
+        lab = watched.lab
+        await lab.ready()
+        assert await watched.quiet(), [i.summary for i in watched.serious]
+        mark = len(watched.effects)
+        cut = await lab.fault("cut-pair", "followers")
+        hang = await lab.fault("disk-hang", "leader", files="wal")
+
+        def hung() -> set[str]:
+            return {i.subject.name for i in watched.told(mark) if i.cause == "disk-hung"}
+
+        try:
+            await watched.until(lambda: bool(hung()))
+            named = {m.name for m in lab.members if m.member_id in hung()}
+        finally:
+            await lab.heal(hang)
+            await lab.heal(cut)
+
+        assert named == set(hang.members), [i.summary for i in watched.told(mark)]
+
+
 async def test_a_defragmentation_is_a_note(watched: WatchedLab) -> None:
     """Fragmented to a sixth of its quota, compacted, then defragmented one by one."""
     mark = len(watched.effects)

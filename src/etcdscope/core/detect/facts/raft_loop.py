@@ -221,7 +221,7 @@ def _other_leader(window: Window, member: str, since: float) -> str:
 
 @cached_per_window
 def _missed_election_timeout(window: Window, member: str) -> bool:
-    """Return whether the member keeps an old leader or candidacy beyond two election timeouts."""
+    """Return whether the member keeps an outdated role beyond two election timeouts."""
     listed = window.member(member)
     if listed and listed.is_learner:  # it never campaigns, and keeps its last leader
         return False
@@ -229,13 +229,19 @@ def _missed_election_timeout(window: Window, member: str) -> bool:
     if window.held_seconds(member, RAFT_STATE, "candidate") > overdue:
         return len(set(window.values(member, RAFT_TERM, over=overdue))) == 1
     leader_id = window.string(member, RAFT_LEAD)
-    if not leader_id or window.string(leader_id, RAFT_LEAD) != "":
+    if not leader_id or window.held_seconds(member, RAFT_LEAD, leader_id) <= overdue:
         return False
-    stale_seconds = min(
-        window.held_seconds(leader_id, RAFT_LEAD, ""),
-        window.held_seconds(member, RAFT_LEAD, leader_id),
-    )
-    return stale_seconds > overdue
+    leaderless = {
+        voter.id
+        for voter in window.voters
+        if window.string(voter.id, RAFT_LEAD) == ""
+        and window.held_seconds(voter.id, RAFT_LEAD, "") > overdue
+    }
+    if leader_id != member:
+        return leader_id in leaderless
+    # A leader whose loop runs steps down without a quorum. It counts only the peers that it tracks.
+    lost = [peer for peer in leaderless if window.number(member, PROGRESS_MATCH, peer) is not None]
+    return len(window.voters) - len(lost) < window.quorum
 
 
 @cached_per_window
