@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Final
 
 from etcdscope.core.detect.facts import logs
@@ -111,12 +112,7 @@ def _writers(summary: ChangeSummary, loudest: ChangeRow) -> _Load:
             f"{describe_keys(loudest)}: {size(loudest.bytes)} {extent}",
         )
     ]
-    evidence += (
-        _named(WRITTEN_KEY, key.key, f"{plural(key.writes, 'write')} of {size(key.bytes)}")
-        for key in summary.keys[:_MAX_KEYS]
-    )
-    if loudest.prefix and not summary.keys:
-        evidence.append(_named(WRITTEN_PREFIX, loudest.prefix, plural(loudest.writes, "write")))
+    evidence += _written_keys(summary, loudest)
     evidence += (
         _named(
             "writer",
@@ -128,6 +124,19 @@ def _writers(summary: ChangeSummary, loudest: ChangeRow) -> _Load:
         if row != loudest
     )
     return change_headline(summary), tuple(evidence)
+
+
+def _written_keys(summary: ChangeSummary, loudest: ChangeRow) -> Iterator[Evidence]:
+    """The steps know the busiest writer by the first of these, so that must be its own."""
+    if loudest.top_key:
+        sizes = {
+            key.key: f"{plural(key.writes, 'write')} of {size(key.bytes)}" for key in summary.keys
+        }
+        own_first = {loudest.top_key: "the largest key of the busiest writer"} | sizes
+        for key, says in islice(own_first.items(), _MAX_KEYS):
+            yield _named(WRITTEN_KEY, key, says)
+    elif loudest.prefix:
+        yield _named(WRITTEN_PREFIX, loudest.prefix, plural(loudest.writes, "write"))
 
 
 def _named(signal: str, name: str, says: str, source: str = CHANGES.source) -> Evidence:

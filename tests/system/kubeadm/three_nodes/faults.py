@@ -66,7 +66,9 @@ async def nospace(person: OnCall) -> None:
     await person.expect_message("Resolved: .*had reached its size limit")
     # The alarm is sent at once, which may be before the agent has found the writer.
     # Writes that have lasted for only a moment have no rate, and are told in the past tense.
-    person.take_message("Update, critical: .*(rewrites|rewrote) 1 key under /")
+    person.take_message(
+        "Update, critical: .*(rewrites|rewrote) 1 key under /.*writes keys under /,"
+    )
 
 
 async def node_lost(person: OnCall) -> None:

@@ -10,7 +10,7 @@ from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.core.detect.families.kubernetes.scopes import changes_unread, namespace_deleted
 from etcdscope.core.diagnose.load import READ_CAUSES, WRITE_CAUSES, with_load
 from etcdscope.core.diagnose.tracks import Track
-from etcdscope.model.changes.summary import CHANGES_ENDPOINT
+from etcdscope.model.changes.summary import CHANGES_ENDPOINT, ChangedKey, ChangeRow
 from etcdscope.model.finding import Severity
 from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth
@@ -27,6 +27,7 @@ from etcdscope.model.values.logs import REQUEST_SLOW, LogEvent
 
 SUMMARY = summary_of(each_second(30))
 QUOTA = finding("quota-near")
+SECRET, SMALL = "/registry/secrets/ci/large", "/registry/secrets/ci/small"
 
 
 def named(summary_age, finding_age, one=QUOTA):
@@ -80,6 +81,34 @@ def test_a_step_says_to_stop_the_named_writer():
     following.see(named(1, 2))
 
     assert following.told[-1].incident.runbook[0].say.startswith("Stop or throttle a,")
+
+
+@pytest.mark.parametrize(
+    ("loudest", "who"),
+    [
+        (ChangeRow(prefix="/jobs/"), "the client that writes keys under /jobs/"),
+        (
+            ChangeRow(resource="secrets", top_key=SECRET),
+            f"the client that writes keys such as {SECRET}",
+        ),
+        (
+            ChangeRow(resource="secrets", top_key=SMALL),
+            f"the client that writes keys such as {SMALL}",
+        ),
+        (ChangeRow(), "the busiest writer"),
+    ],
+)
+def test_the_step_for_an_unknown_writer_names_no_key_of_another(loudest, who):
+    keys = (
+        ChangedKey(key="/registry/pods/kube-system/kube-apiserver-cp-1"),
+        ChangedKey(key=SECRET),
+    )
+    seen = window({CHANGES_ENDPOINT: {CHANGES: replace(SUMMARY, loudest=loudest, keys=keys)}})
+    following = Following()
+
+    following.see(*with_load(seen, {}, [QUOTA]))
+
+    assert who in following.told[-1].incident.runbook[0].say
 
 
 def test_a_summary_can_be_stored():
