@@ -41,6 +41,14 @@ def test_the_death_of_a_node_with_the_first_agent_is_one_message():
     assert lost_messages(replace(run, chat=run.chat[:-1]))
 
 
+def test_a_host_that_boots_is_no_news_to_the_chat_from_the_agent_that_is_due_later():
+    booting = ["10s m3 host-lost", "90s m3 host-back  m3 killed", "125s m3 started"]
+
+    run = run_pair([THREE, *booting, "160s end"], ["0s a started", "45s b started"])
+
+    assert kinds(run) == ["opened warning", "closed warning"]
+
+
 @pytest.mark.parametrize(
     ("events", "paired"),
     [

@@ -27,6 +27,8 @@ from etcdscope.model.thread_state import ThreadState
 SUCCESSION_SECONDS: Final = 5.0
 MAX_REMEMBERED: Final = 50
 _NUMBER: Final = re.compile(r"\b[\d.,]+\b")
+# Their first steps change on the way to the end: while somebody frees space, or a host boots.
+_ONE_TASK: Final = {**dict.fromkeys(FILLS_QUOTA, "free space"), "member-down": "bring it back"}
 _QUORUM_BACK, _MILDER = "the quorum is back", "no longer critical"
 # What an update adds to a summary. The end of the thread leaves it out.
 _UPDATE_REMARK: Final = re.compile(rf" \((?:{_QUORUM_BACK}|{_MILDER}|as of [\d:]+ UTC)\)")
@@ -75,8 +77,8 @@ def precedence(incident: Incident) -> tuple[object, ...]:
 def next_step(incident: Incident) -> str:
     """Identify what to do next, and to which member, writer or keys, without changing numbers."""
     steps = [_NUMBER.sub("", step.say) for step in incident.runbook[:1]] or [incident.cause]
-    if incident.cause in FILLS_QUOTA:  # its first step changes while somebody frees the space
-        steps = ["free space"]
+    if task := _ONE_TASK.get(incident.cause):
+        steps = [task]
     subjects = sorted({incident.subject.key(), *incident.failed_together})
     where = () if incident.cause in ONE_INCIDENT_PER_CLUSTER else subjects
     writers = sorted(loudest_writers(incident.evidence))
