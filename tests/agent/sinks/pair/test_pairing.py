@@ -18,6 +18,8 @@ from etcdscope.agent.sinks.outbox import Outbox
 from etcdscope.agent.sinks.pair import log
 from etcdscope.agent.sinks.pair.status import PairCursor
 from etcdscope.agent.sinks.silences import Silence
+from etcdscope.model.disruption import CONTROLLER, Disruption, Harm, Requests, Witness
+from etcdscope.model.episode import FaultEpisode, SeenSpan, Waits
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
@@ -122,6 +124,30 @@ async def test_a_thread_that_a_dead_partner_left_open_hides_no_later_fault():
         await pair.sees("b", opened, then=1)
 
     assert pair.thread == ["opened a", "opened b"]
+
+
+@pytest.mark.parametrize(("until", "later"), [(10, []), (90, ["opened b"])])
+@simulated
+async def test_a_past_fault_is_sent_only_if_the_partners_thread_has_not_covered_it(until, later):
+    async with paired(notify_after=Waits(warning=1.0, critical=1.0)) as pair:
+        began = pair.outboxes["b"].queue.clock.now()
+        present = FaultEpisode(SeenSpan(began - 5, began))
+        await pair.sees("a", opened, episode=present)
+        await pair.sees("a", closed, then=100)
+        over = FaultEpisode(SeenSpan(began - 5, began + until), ongoing=False)
+        scheduler = Subject(CONTROLLER, "kube-scheduler")
+        ended = Disruption(
+            scheduler,
+            Requests.LEADERSHIP,
+            Harm.FAILING,
+            began=began,
+            until=began + 15,
+            witness=Witness.LEASE,
+            name="kube-scheduler",
+        )
+        await pair.sees("b", opened, episode=over, disruptions=(ended,))
+
+    assert pair.thread == ["opened a", "closed a", *later]
 
 
 @simulated

@@ -69,7 +69,7 @@ class SharedThreads:
             if message.reminder:
                 recent = message.at - REMINDER_SHARE * repeat_seconds
                 messages = [logged for logged in messages[-1:] if logged.at > recent]
-            shown_at = _shown_at(messages, outgoing, max(message.at, one.shown_at))
+            shown_at = _shown_at(messages, outgoing, max(_as_of(message), one.shown_at))
             if shown_at is not None:
                 self._advance(outgoing, _Link(one.thread, shown_at))
                 return True
@@ -115,7 +115,7 @@ class SharedThreads:
     def _is_same_occurrence(self, last: LoggedMessage, message: Notification) -> bool:
         """A thread that a dead partner has left open may be about an earlier fault."""
         if last.content.level == RESOLVED:
-            return last.at >= message.at and not last.own
+            return last.at >= _as_of(message) and not last.own
         status, episode = self._partner.status, message.about.episode
         began = episode.span.since if episode else message.about.since
         is_open = status is not None and last.thread.id in status.open_threads
@@ -130,6 +130,13 @@ class SharedThreads:
         else:
             self._links.pop(key, None)
         self._queue.save_record(_RECORD, key, link)
+
+
+def _as_of(message: Notification) -> float:
+    """Return the time that a message is about. A first one may report a fault that is over."""
+    episode = message.about.episode
+    is_past = message.kind is EventKind.OPENED and message.state.past
+    return episode.span.seen_at if is_past and episode else message.at
 
 
 def _shown_at(messages: Sequence[LoggedMessage], outgoing: Outgoing, since: float) -> float | None:
