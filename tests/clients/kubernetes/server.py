@@ -2,10 +2,13 @@
 
 import asyncio
 import contextlib
+import ctypes
 import functools
 import gzip
 import json
+import socket
 import ssl
+import struct
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,6 +19,7 @@ from tests.clients.kubernetes.authorizer import refusal, request_of
 from tests.clients.kubernetes.kubelet import Kubelet
 from tests.clients.kubernetes.recorded import Object
 
+SO_ATTACH_FILTER, BPF_RET = 26, 6
 TOKEN = "a-token-of-the-tests"
 # What /readyz says without a quorum of etcd, and after how long; recorded from Kubernetes 1.34.
 NO_QUORUM = b"[+]ping ok\n[-]etcd failed: reason withheld\n[+]etcd-readiness excluded: ok\n"
@@ -109,6 +113,14 @@ class FakeKubernetes:
         self._cut = asyncio.Event()
         async with self._news:
             self._news.notify_all()
+
+    def lose_power(self) -> None:
+        """Drop every packet of the present connections, as if their host were gone."""
+        drop_all = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RET, 0, 0, 0))
+        program = struct.pack("HP", 1, ctypes.addressof(drop_all))
+        for transport in self._connections:
+            if connection := transport.get_extra_info("socket"):
+                connection.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, program)
 
     def watches(self, path: str) -> int:
         """Return how many watches of a path were begun."""

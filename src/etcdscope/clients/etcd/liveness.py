@@ -9,7 +9,6 @@ another connection. PINGs must be answered: etcd's graceful shutdown waits for c
 import asyncio
 import contextlib
 import errno
-import socket
 import time
 from typing import Self
 
@@ -22,6 +21,7 @@ from etcdscope.clients.net import http2
 from etcdscope.clients.net.deadline import Deadline
 from etcdscope.clients.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.clients.net.http_connection import FragmentedAnswerError
+from etcdscope.clients.net.keepalive import enable_keepalive
 from etcdscope.model.reading import Failure
 
 _FLOOD_REASON = "it sends too many frames on a quiet connection"
@@ -32,8 +32,6 @@ _MIN_DIAL_SECONDS = 0.2
 _DIAL_TO_CONNECT_RATIO = 4.0
 _MAX_DIAL_SECONDS = 1.0
 _PROCESS_EXIT_SECONDS = 0.05
-# TCP keepalive, to notice a host that is gone: 5 s of silence, then 3 probes.
-_KEEPALIVE = ((socket.TCP_KEEPIDLE, 5), (socket.TCP_KEEPINTVL, 2), (socket.TCP_KEEPCNT, 3))
 
 
 def dial_seconds(connect_seconds: float) -> float:
@@ -154,16 +152,7 @@ async def connect(endpoint: Endpoint, security: Security) -> LivenessConnection:
         raise to_etcd_error(error, address) from None
     except (ValueError, FragmentedAnswerError) as error:
         raise etcd_error(Failure.NOT_ETCD, address, str(error) or _FLOOD_REASON) from None
-    with contextlib.suppress(OSError):  # the connection is already closed
-        _enable_keepalive(connection.transport.get_extra_info("socket"))
+    enable_keepalive(connection.transport)
     return LivenessConnection(
         endpoint, connection, (time.monotonic() - started_at) / _CONNECT_ROUND_TRIPS
     )
-
-
-def _enable_keepalive(connection: socket.socket | None) -> None:
-    if connection is None:
-        return
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for option, value in _KEEPALIVE:
-        connection.setsockopt(socket.IPPROTO_TCP, option, value)

@@ -15,6 +15,7 @@ from etcdscope.clients.kubernetes.errors import KubernetesError, of_library, of_
 from etcdscope.clients.kubernetes.identity import Identity
 from etcdscope.clients.kubernetes.kubeconfig import Credentials
 from etcdscope.clients.net.deadline import Deadline
+from etcdscope.clients.net.keepalive import enable_keepalive
 from etcdscope.clients.net.proxies import proxy_for
 from etcdscope.clients.net.sessions import new_session, proxy_errors, proxy_failure
 from etcdscope.model.reading import Failure
@@ -139,18 +140,25 @@ class KubernetesClient:
             raise KubernetesError(Failure.CLOSED, f"{where} sent damaged gzip data.") from None
 
     async def lines(self, path: str, params: Params) -> AsyncGenerator[bytes, None]:
-        """Yield the lines of a watch until the server ends it."""
+        """Yield the lines of a watch until the server ends it, or its connection is lost.
+
+        As in client-go, a lost connection is no error, since another API server may take over.
+        """
+        import aiohttp  # noqa: PLC0415
+
         rest = bytearray()
         async with self.open(path, params) as answer:
-            async for piece in pieces(answer):
-                rest += piece
-                if b"\n" in piece:  # else a long line would be searched again and again
-                    *whole, rest = rest.split(b"\n")
-                    for line in whole:
-                        if line.strip():
+            if answer.connection and (transport := answer.connection.transport):
+                enable_keepalive(transport)
+            with suppress(aiohttp.ClientPayloadError):
+                async for piece in pieces(answer):
+                    rest += piece
+                    if b"\n" in piece:  # else a long line would be searched again and again
+                        *whole, rest = rest.split(b"\n")
+                        for line in filter(bytearray.strip, whole):
                             yield bytes(line)
-                if len(rest) > LINE_BYTES:
-                    raise _too_large(self._where(""), path, LINE_BYTES)
+                    if len(rest) > LINE_BYTES:
+                        raise _too_large(self._where(""), path, LINE_BYTES)
 
     @asynccontextmanager
     async def socket(

@@ -8,7 +8,7 @@ ever; an error while connecting ends it; and it never notices that the other sid
 - a watch continues from the last version, bookmarks included, and ends by itself after minutes;
 - a version that is no longer kept (410, as status or as event) means a new list;
 - errors wait longer each time, and at least as long as Retry-After asks;
-- a watch that is silent for longer than bookmarks take is restarted.
+- a watch is restarted if its host is gone, or if it is silent for longer than bookmarks take.
 """
 
 import asyncio
@@ -70,6 +70,7 @@ class Reflector(Generic[T]):
 
     ``on_update``: called with the new object and the one that it replaces.
     ``failure``: why the objects are unknown or outdated. ``relists``: how often the list was read.
+    ``silent_seconds``: after which a watch is restarted. Lower it for objects that change often.
     """
 
     def __init__(
@@ -85,6 +86,7 @@ class Reflector(Generic[T]):
         self.items: dict[str, T] = {}
         self.failure: KubernetesError | None = None
         self.relists = 0
+        self.silent_seconds = SILENT_SECONDS
         self.tried = asyncio.Event()  # set after the first list or failure
         self._client = client
         self._path = path
@@ -210,12 +212,12 @@ class Reflector(Generic[T]):
         came = False
         clock = asyncio.get_running_loop().time
         try:
-            async with asyncio.timeout(SILENT_SECONDS) as self._silence:
+            async with asyncio.timeout(self.silent_seconds) as self._silence:
                 async with aclosing(self._client.lines(self._path, params)) as lines:
                     async for line in lines:
                         came = True
                         self._apply(line)
-                        self._silence.reschedule(clock() + SILENT_SECONDS)
+                        self._silence.reschedule(clock() + self.silent_seconds)
         except TimeoutError:  # silent, or a new list is wanted: use another connection
             came = came or self._relist_now
         finally:

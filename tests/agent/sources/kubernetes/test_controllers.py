@@ -68,6 +68,23 @@ async def test_the_last_change_of_the_holder_is_remembered(updates, node, change
     assert ((found.former_node, round(found.taken - found.left)) if found.left else None) == change
 
 
+@pytest.mark.slow
+async def test_a_watch_that_brings_no_renewal_is_begun_anew_before_the_lease_expires():
+    usual = lease("cp-1_a", 2)
+    usual["spec"]["leaseDurationSeconds"] = 15
+    async with connected(lease("cp-1_a", 0)) as (api, client):
+        reflector = ControllerLeases(client, lambda: 0.0).reflectors[f"the lease of {SCHEDULER}"]
+        running = asyncio.create_task(reflector.run())
+        await until(lambda: api.watches(CONTROLLER_LEASES))
+        await api.put(CONTROLLER_LEASES, usual)
+
+        await until(lambda: api.watches(CONTROLLER_LEASES) == 2)
+        running.cancel()
+        await asyncio.wait([running])
+
+    assert reflector.silent_seconds < 15
+
+
 @pytest.mark.parametrize("skew", [-300, -20, 0, 20])
 async def test_a_renewal_is_timed_by_its_arrival_whatever_the_clock_of_its_node_says(skew):
     now = RECORDED_AT

@@ -219,6 +219,20 @@ async def test_a_silent_watch_is_begun_anew_without_a_list(monkeypatch: pytest.M
         assert kept.relists == 1
 
 
+@pytest.mark.slow
+async def test_a_watch_whose_host_is_gone_is_begun_anew_without_a_failure() -> None:
+    api, pauses = FakeKubernetes(), Pauses()
+    async with following(api, pauses=pauses) as kept:
+        await until(lambda: api.watches(NAMESPACES) == 1)
+        kept.silent_seconds = 3600.0
+        await api.put(NAMESPACES, namespace("last"))
+        await until(lambda: "last" in kept.items)
+        api.lose_power()
+
+        await until(lambda: api.watches(NAMESPACES) == 2)
+        assert (kept.failure, kept.relists, pauses.asked) == (None, 1, [])
+
+
 async def test_relist_reads_the_list_at_once() -> None:
     api = FakeKubernetes()
     async with following(api) as kept:

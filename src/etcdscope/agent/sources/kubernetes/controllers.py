@@ -14,6 +14,8 @@ _SCHEDULER: Final = "kube-scheduler"
 CONTROLLERS: Final = (_SCHEDULER, "kube-controller-manager")
 _OPENSHIFT_SCHEDULER: Final = "openshift-kube-scheduler"
 _DEFAULT_SECONDS: Final = 15.0
+# A holder renews several times within this share of its Lease's duration.
+_SILENT_SHARE: Final = 2 / 3
 # The quickest of a node's latest renewals shows how far its clock is off. A few may all be late.
 _TIMED_RENEWALS, _MIN_TIMED_RENEWALS = 30, 3
 
@@ -38,7 +40,7 @@ class ControllerLeases:
         return self._watch(_SCHEDULER, _OPENSHIFT_SCHEDULER)
 
     def _watch(self, name: str, namespace: str) -> str:
-        self.reflectors[key := f"the lease of {name}"] = Reflector(
+        self.reflectors[key := _key(name)] = Reflector(
             self._client,
             f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases",
             objects.LeaseObject,
@@ -68,6 +70,8 @@ class ControllerLeases:
         renewed = self._time(lease.spec.renew_time, node)
         taken = self._time(lease.spec.acquire_time, node)
         duration = lease.spec.lease_duration_seconds or _DEFAULT_SECONDS
+        # A load balancer may keep the connection open after its API server has died.
+        self.reflectors[_key(name)].silent_seconds = _SILENT_SHARE * max(duration, _DEFAULT_SECONDS)
         first = ControllerLease(name, node, renewed, duration, taken=taken)
         known = self._leases.get(name, first)
         if self._holders.setdefault(name, holder) != holder:
@@ -84,3 +88,7 @@ class ControllerLeases:
         delays = self._delays[node]
         ahead = min(delays) if len(delays) >= _MIN_TIMED_RENEWALS else self._client.clock_ahead
         return min(objects.moment(text) + ahead, self._now())
+
+
+def _key(name: str) -> str:
+    return f"the lease of {name}"
