@@ -137,6 +137,7 @@ async def _find_route(
         Kubernetes(settings.kubernetes, clock.now, only_pods=bool(settings.override))
     )
     if settings.access.endpoints and not settings.override:
+        await _list_apiservers(settings.kubernetes, kubernetes)
         return EtcdRoute(settings.access, kubernetes)
     locations = locations or EtcdLocations()
     found = await _find(kubernetes, locations, settings.override)
@@ -164,6 +165,15 @@ async def _find_route(
     return EtcdRoute(
         access, kubernetes, found, through, partial(_logs, kubernetes, found, through.pods)
     )
+
+
+async def _list_apiservers(settings: "KubernetesSettings", kubernetes: "Kubernetes") -> None:
+    """Those that are no static pods become known only by a search for etcd."""
+    from etcdscope.clients.kubernetes.errors import KubernetesError
+
+    if settings.each_apiserver:
+        with suppress(KubernetesError):  # the polls report it
+            await kubernetes.find(KNOWN_SECONDS)
 
 
 async def _through_pods(

@@ -165,6 +165,7 @@ class KubernetesSettings:
     ``program``: what the user typed to run etcdscope, for the commands that it prints.
     ``kubelet_insecure_tls``: whether an unverified kubelet gets the token for kubelets.
     ``interactive``: whether an exec plugin may use the terminal, and wait there for a login.
+    ``each_apiserver``: whether the API servers must be listed, even if etcd's endpoints are given.
     """
 
     kubeconfig: Path | None = None
@@ -177,6 +178,7 @@ class KubernetesSettings:
     request_seconds: float | None = None
     kubelet_insecure_tls: bool = True
     interactive: bool = True
+    each_apiserver: bool = False
 
     @property
     def kubectl_flags(self) -> tuple[str, ...]:

@@ -44,8 +44,8 @@ _NAMES = SeriesNames(BY_METRIC, SECONDARY_SIGNALS)
 class ApiserverSource:
     """Reads ``/readyz?verbose`` and ``/metrics`` of one API server.
 
-    ``server`` is the API server's own URL, not that of a load balancer. ``node`` is the node on
-    which it runs. The metrics are megabytes in size, so they are streamed and only sums are kept.
+    ``node`` is the node on which it runs, or its address. It is empty if ``server`` may be a load
+    balancer. The metrics are megabytes in size, so they are streamed and only sums are kept.
 
     Errors: never raised. If only the scrape fails, the failed reading still includes the health.
     """

@@ -56,7 +56,7 @@ class Kubernetes:
         if settings.namespace:
             self._source.add_namespace(settings.namespace)
         self._servers: dict[str, ApiserverSource] = {}
-        self._service_urls: dict[str, str] = {}
+        self._service_urls: dict[str, str] | None = None  # until they are known
 
     @property
     def client(self) -> KubernetesClient:
@@ -160,7 +160,7 @@ class Kubernetes:
         because any pod could claim to be an API server.
         """
         listed = self._source.apiservers() or self._service_urls
-        wanted = listed if self._client.verifies else {}
+        wanted = listed if listed and self._client.verifies else {}
         wanted = dict(list(wanted.items())[:_MAX_APISERVERS])
         known = [s for key in wanted if (s := self._servers.get(f"{APISERVER_PREFIX}{key}"))]
         if len(known) == len(wanted) and all(source.unreachable for source in known):
@@ -170,7 +170,9 @@ class Kubernetes:
         for name, url in wanted.items():
             key = f"{APISERVER_PREFIX}{name}"
             if key not in self._servers or self._servers[key].server != url:
-                self._servers[key] = ApiserverSource(self._client, url, name)
+                # The address in the kubeconfig may lead to any of several API servers.
+                is_one = listed is not None and (name in listed or len(listed) <= 1)
+                self._servers[key] = ApiserverSource(self._client, url, name if is_one else "")
         for key in set(self._servers) - {f"{APISERVER_PREFIX}{name}" for name in wanted}:
             del self._servers[key]
         return {KUBERNETES: self._source, **self._servers}
@@ -186,8 +188,8 @@ class Kubernetes:
         insecure = self._settings.kubelet_insecure_tls
         return KubeletAccess(self._client, self._login, node, url, insecure=insecure)
 
-    async def _endpoints(self) -> dict[str, str]:
-        """Return the URLs of the API servers behind the service ``kubernetes``, by address."""
+    async def _endpoints(self) -> dict[str, str] | None:
+        """Return the URLs behind the service ``kubernetes`` by address, or None if unknown."""
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_SECONDS):
                 _, body = await self._client.get(_SLICES)
@@ -195,9 +197,9 @@ class Kubernetes:
         except KubernetesError as error:
             if error.failure is Failure.PERMISSION_DENIED:
                 self._source.denied["endpointslices"] = error.detail
-            return {}
+            return {} if error.failure is Failure.UNSUPPORTED else None
         except (TimeoutError, ValueError, RecursionError):
-            return {}
+            return None
         port = next((p.port for p in endpoint_slice.ports or () if p.port), 443)
         hosts = [a for e in endpoint_slice.endpoints or () for a in e.addresses or ()]
         addresses = [host_port(host, port) for host in hosts]

@@ -82,6 +82,9 @@ async def confirm_restore(
     """Observe the cluster until every condition holds, or for so many seconds."""
     clock, kubernetes = SystemClock(), settings.kubernetes is not None
     deadline, said = clock.now() + seconds, ""
+    if settings.kubernetes:
+        with_servers = replace(settings.kubernetes, each_apiserver=True)
+        settings = replace(settings, kubernetes=with_servers)
 
     def awaits(window: Window) -> bool:
         starts = (window.number(one.id, PROCESS_START) for one in window.voters)

@@ -7,7 +7,7 @@ from etcdscope.core.detect.facts.nodes import apiserver_name, apiservers
 from etcdscope.core.diagnose.cluster_state import cluster_state
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import CLUSTER_ID, PROCESS_START, REVISION
-from etcdscope.model.signal_kubernetes import APISERVER_START
+from etcdscope.model.signal_kubernetes import APISERVER_NODE, APISERVER_START
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
 from etcdscope.tools.backup.restoring.results import RestoreCheck
@@ -15,6 +15,10 @@ from etcdscope.tools.backup.restoring.results import RestoreCheck
 _FINISH_THE_STEPS = (
     "On each, check that the restored data was put in place of the old. If not, stop etcd there, do"
     " that step, and start it again. Otherwise start it, or read its log."
+)
+_EACH_SERVER = (
+    "To check each, etcdscope must be able to list them, to reach them, and to verify their"
+    " certificates."
 )
 
 
@@ -89,5 +93,8 @@ def _apiservers(window: Window) -> Iterator[RestoreCheck]:
             yield RestoreCheck(False, f"{name} has run for longer than etcd. Restart it.")
         elif state is None or state.failing:
             yield RestoreCheck(False, f"{name} has been restarted, but is not ready.")
+        elif not window.last(server, APISERVER_NODE):
+            say = f"{name} has been restarted, but that address may lead to several API servers."
+            yield RestoreCheck(None, f"{say} {_EACH_SERVER}")
         else:
             yield RestoreCheck(True, f"{name} has been restarted, and is ready.")
