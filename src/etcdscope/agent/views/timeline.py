@@ -16,7 +16,7 @@ from etcdscope.agent.views.shapes import MomentObject, MomentWord, ServesWord
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.contract import evidence_object
-from etcdscope.model.public.retrospect import began_at, over_after
+from etcdscope.model.public.retrospect import began_at, end_label, over_after
 from etcdscope.model.records import replace
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import join_with_and, member_name, subject_label
@@ -66,7 +66,7 @@ def moments(
         *_verdicts(during),
     ]
     if incident.closed_at is not None:
-        say = incident.note or f"Over after {over_after(incident, incident.closed_at)}."
+        say = incident.note or f"{end_label(incident)} {over_after(incident, incident.closed_at)}."
         found.append(_moment(incident.closed_at, "closed", say))
     return tuple(sorted(found, key=lambda moment: moment.at))
 

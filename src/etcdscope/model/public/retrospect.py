@@ -37,6 +37,12 @@ def over_after(incident: Incident, now: float) -> str:
     return "at least " * may_be_older + elapsed(lasted(incident, now))
 
 
+def end_label(incident: Incident) -> str:
+    """A note on a past event stays for a while, so a note's duration is not that of its cause."""
+    is_note = incident.severity is Severity.INFO and not (incident.episode or incident.disruptions)
+    return "Closed after" if is_note else "Over after"
+
+
 def began_at(incident: Incident) -> float:
     """Return the time of its first symptom. Clients notice a fault before a detector does."""
     return min((incident.since, *(one.began for one in _own_disruptions(incident))))

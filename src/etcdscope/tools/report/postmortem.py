@@ -24,7 +24,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.disruption import Interval, ServiceRecord
 from etcdscope.model.impact import outages, separate_outages
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
-from etcdscope.model.public.retrospect import began_at, over_after
+from etcdscope.model.public.retrospect import began_at, end_label, over_after
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import (
     certainty,
@@ -193,6 +193,6 @@ def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
     if incident.closed_at is None:
         yield "Closed: not yet"
     else:
-        yield f"Over after: {over_after(incident, incident.closed_at)}"
+        yield f"{end_label(incident)}: {over_after(incident, incident.closed_at)}"
         yield f"Closed: {timestamp(incident.closed_at, zone)}"
     yield f"Id: {incident.id}"

@@ -21,7 +21,7 @@ from etcdscope.clients.net.http_pool import HttpAnswer
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public import contract, received
 from etcdscope.model.public.reshaping import parse_iso_time
-from etcdscope.model.public.retrospect import over_after
+from etcdscope.model.public.retrospect import end_label, over_after
 from etcdscope.model.records import replace
 from etcdscope.tools.registry.objects import DiffObject, RegistryObject
 from etcdscope.ui.top.keyspace import KeyspaceStatus
@@ -214,7 +214,7 @@ def _changes(
             # While an incident recovers, its summary describes another finding that outlasts it.
             reported = timeline.events_of(ident, at)[-1:]
             summary = reported[0].incident.summary if reported else incident.summary
-            note = f"Over after {over_after(incident, at)}."
+            note = f"{end_label(incident)} {over_after(incident, at)}."
             over = replace(incident, summary=summary, recovering=False, closed_at=at, note=note)
             changes.append((EventKind.CLOSED, at, over))
     return [Event(kind, when, one.cluster, incident=one) for kind, when, one in changes]

@@ -16,6 +16,7 @@ from etcdscope.core.diagnose.tracks import Group, Track, is_due
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import (
+    end_label,
     follows_an_outage,
     over_after,
     with_final_impact,
@@ -167,4 +168,4 @@ def closing_note(incident: Incident, tracks: Sequence[Track], now: float) -> str
     if tracks and not any(track.observed for track in tracks):
         return "Not found again since etcdscope restarted."
     episodes = f" and {incident.episodes} episodes" if incident.episodes > 1 else ""
-    return f"Over after {over_after(incident, now)}{episodes}."
+    return f"{end_label(incident)} {over_after(incident, now)}{episodes}."
