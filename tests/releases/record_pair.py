@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.clients.etcd.servers import free_port
+from tests.clients.etcd.servers import free_ports
 from tests.system.e2e.agents import Receiver, agent
 from tests.system.e2e.test_pair import ENVIRON, call, has
 
@@ -14,7 +14,7 @@ from etcdscope.agent.sinks.pair.absence import FRESH_SECONDS
 
 async def observe_as_pair(lab, data_dir):
     """Report a member of `lab` that is down to a chat, and then lose the partner."""
-    chat, ports = Receiver(), (free_port(), free_port())
+    chat, ports = Receiver(), free_ports(2)
     async with chat.open(), AsyncExitStack() as stack:
 
         async def start(directory, port, partner):

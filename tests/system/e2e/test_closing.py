@@ -5,7 +5,7 @@ from itertools import product
 
 import pytest
 from tests.agent.sinks.services import any_json
-from tests.clients.etcd.servers import free_port
+from tests.clients.etcd.servers import free_ports
 from tests.deadline import until
 from tests.system.e2e.agents import agent, configured
 from tests.system.e2e.commands import run
@@ -70,7 +70,7 @@ async def test_an_intended_deletion_is_closed_and_the_next_one_alerts(tmp_path):
 
 @pytest.mark.live
 async def test_a_closure_reaches_the_workers_of_the_partner_and_only_its_cluster(tmp_path):
-    config, ports = tmp_path / "etcdscope.toml", (free_port(), free_port())
+    config, ports = tmp_path / "etcdscope.toml", free_ports(2)
     async with Lab.start(LabSpec(members=1, network="loopback")) as lab, AsyncExitStack() as stack:
         await put(lab, b"/cache/", 400)
         often = "scrape-interval = '1s'\n"

@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 
 import aiohttp
 import pytest
-from tests.clients.etcd.servers import free_port
+from tests.clients.etcd.servers import free_ports
 from tests.deadline import until
 from tests.system.e2e.agents import Receiver, configured
 from tests.system.e2e.test_on_call import cluster
@@ -38,7 +38,7 @@ async def has(agent, field):
 
 
 async def test_a_fault_is_posted_once_and_resolved_by_the_survivor(tmp_path):
-    chat, config, ports = Receiver(), tmp_path / "etcdscope.toml", (free_port(), free_port())
+    chat, config, ports = Receiver(), tmp_path / "etcdscope.toml", free_ports(2)
     async with (
         Lab.start(LabSpec(members=3, network="loopback")) as lab,
         chat.open(),

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 from bench.impact.agent import command, serving, until
 from bench.impact.trial import WARM_S, stand_of
-from tests.clients.etcd.servers import free_port
+from tests.clients.etcd.servers import free_ports
 from tests.versions import SERIES
 
 from etcdscope_lab.access import flags_of
@@ -118,7 +118,7 @@ async def test_failing_clients_get_a_true_message_and_no_healthy_check(kind, rat
 
 async def test_a_pair_reports_that_the_reads_of_the_only_client_fail(tmp_path):
     """Each agent reads more often than the client does."""
-    ports = free_port(), free_port()
+    ports = free_ports(2)
 
     def agent(lab, port, partner):
         (folder := tmp_path / str(port)).mkdir()

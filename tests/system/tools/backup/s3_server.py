@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager, suppress
 import aiohttp
 from obstore.exceptions import BaseError
 from obstore.store import S3Store
-from tests.clients.etcd.servers import free_port
+from tests.clients.etcd.servers import free_ports
 from tests.deadline import HANG_S
 
 from etcdscope_lab.programs import find
@@ -22,7 +22,8 @@ async def s3_server(directory, address="127.0.0.1"):
     credentials = [{"accessKey": KEY, "secretKey": SECRET}]
     identity = {"name": "test", "credentials": credentials, "actions": ["Admin"]}
     (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
-    ports = {f"{part}.{kind}": free_port() for part in PARTS for kind in ("port", "port.grpc")}
+    flags = [f"{part}.{kind}" for part in PARTS for kind in ("port", "port.grpc")]
+    ports = dict(zip(flags, free_ports(len(flags)), strict=True))
     with (directory / "log").open("wb") as log:
         server = await asyncio.create_subprocess_exec(
             *find("weed").argv, "-logtostderr", "server", f"-ip={address}", "-dir=.",
