@@ -33,6 +33,7 @@ PAGES = {
     "busy-members-look-lossy": ["link-one-way"],
     "busy-members-read-slowly": [],
     "certificates-end-together": ["certificate-expiring"],
+    "checks-log-in-slowly": ["quota-near quota-exhausted", "member-down quorum-lost"],
     "crash-loop-far-away": ["member-down member-restarting"],
     "disk-hangs-between-two-writes": ["disk-hung"],
     "disk-hangs-during-an-election": ["disk-hung", "link-one-way", "disk-hung"],

@@ -48,6 +48,8 @@ SILENCE_SECONDS: Final = 15.0
 HEALTH_CHECKS_PER_SECOND: Final = 10.0
 # Another etcdscope, or a probe, reads about this often through one member, and succeeds.
 MONITOR_READS_PER_SECOND: Final = 3.0
+# Another etcdscope sends so many reads without a user while its login is slow, and repeats them.
+READS_BEFORE_A_LOGIN: Final = 2
 # No distribution makes etcd send an idle watcher its progress more often.
 PROGRESS_NOTIFY_SECONDS: Final = 5.0
 WATCH_CANCELLED: Final = "cancelled by etcd"
@@ -60,6 +62,7 @@ METHODS: Final[Mapping[Requests, tuple[str, ...]]] = {
     Requests.LEASE_GRANTS: ("etcdserverpb.Lease/LeaseGrant",),
 }
 _DENIED_READ: Final = f"{_KV}/Range/PermissionDenied"
+_READ_WITHOUT_USER: Final = f"{_KV}/Range/InvalidArgument"
 _NO_FAILURE: Final = ("OK", "Canceled")
 
 
@@ -227,6 +230,7 @@ def _call_steps(window: Window, member: str, requests: Requests) -> list[_Step]:
         k: _increases(window, member, GRPC_ERRORS, k)
         for k in failure_keys(window, member, requests)
     }
+    logins = _increases(window, member, GRPC_STARTED, *METHODS[Requests.LOGINS])
     result: list[_Step] = []
     for span in sorted({span for series in (*started, *errors.values()) for span in series}):
         if _spans_an_absence(window, member, *span):
@@ -236,6 +240,8 @@ def _call_steps(window: Window, member: str, requests: Requests) -> list[_Step]:
         failed = {key: series[span] for key, series in errors.items() if series.get(span)}
         if failed.get(_DENIED_READ, 0.0) < HEALTH_CHECKS_PER_SECOND * max(span[1] - span[0], 1.0):
             calls -= failed.pop(_DENIED_READ, 0.0)
+        if failed.get(_READ_WITHOUT_USER, 0.0) <= READS_BEFORE_A_LOGIN * logins.get(span, 0.0):
+            calls -= failed.pop(_READ_WITHOUT_USER, 0.0)
         if requests is Requests.READS:
             calls -= _reads_of_partner(window, member, *span)
         result.append(_Step(*span, max(calls, 0.0), failed))

@@ -50,3 +50,18 @@ def test_a_few_denied_reads_are_a_blind_spot(denied, is_unclear):
     spots = [*denied_reads_unclear.function(window, denied_reads_unclear.limits)]
 
     assert bool(spots) is is_unclear
+
+
+@pytest.mark.parametrize(
+    ("logins", "finds"),
+    [
+        pytest.param(1, [], id="each two are followed by a login"),
+        pytest.param(0.2, [("cluster", "critical")], id="others log in now and then"),
+        pytest.param(0, [("cluster", "critical")], id="nobody logs in"),
+    ],
+)
+def test_the_reads_that_a_check_sends_during_its_slow_login_are_no_failures(logins, finds):
+    started = {RANGE: growing(2), "etcdserverpb.Auth/Authenticate": growing(logins)}
+    errors = {f"{RANGE}/InvalidArgument": growing(2)}
+
+    assert found(errors_rising, seen(m1={GRPC_STARTED: started, GRPC_ERRORS: errors})) == finds
