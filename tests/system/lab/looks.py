@@ -12,6 +12,8 @@ from tests.deadline import HANG_S
 from etcdscope_lab.cluster import Lab, LabError, LabMember
 from etcdscope_lab.queries import status
 
+USUAL_LAG_ENTRIES = 50
+
 
 async def eventually(look: Callable[[], Awaitable[object]]) -> None:
     """Wait until `look` sees something true."""
@@ -60,7 +62,9 @@ async def replicates(lab: Lab, leader: str, follower: str) -> bool:
     """Whether the leader's progress says that the follower keeps up."""
     said = (await raft(lab, leader)).get("progress", {})
     theirs = said.get(lab.member(follower).member_id, {})
-    return bool(theirs) and theirs["match"] >= said[lab.member(leader).member_id]["match"] - 50
+    if not theirs:
+        return False
+    return said[lab.member(leader).member_id]["match"] - theirs["match"] <= USUAL_LAG_ENTRIES
 
 
 async def answers(lab: Lab, member: LabMember) -> bool:

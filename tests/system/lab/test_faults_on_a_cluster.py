@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 from tests.system.lab.looks import (
+    USUAL_LAG_ENTRIES,
     active,
     answers,
     connects,
@@ -193,8 +194,11 @@ async def test_cut_pair_leaves_only_that_follower_without_leader(lab: Lab) -> No
 async def test_one_way_loss_of_packets_cuts_like_both_ways(lab: Lab) -> None:
     leader, follower, third = await cut_from_its_leader(lab, "one-way")
 
-    assert await lags(lab, leader, follower)
     assert await active(lab, follower, leader) == 1
+    # The load alone may not have written that much within one election timeout.
+    for _ in range(USUAL_LAG_ENTRIES + 1):
+        await put_seconds(lab, leader)
+    assert await lags(lab, leader, follower)
     assert await knows_leader(lab, third) == leader
 
 
