@@ -4,8 +4,26 @@ from math import floor, inf
 from random import Random
 
 from etcdscope.core.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Traffic
+from etcdscope.core.detect.facts.keepalive_sizes import keepalive_sizes
+from etcdscope.model.knowledge.version import version_of
 
 HEARTBEAT_BYTES = 470
+# As measured on real members: the bytes of a keepalive on each of the two streams from a sender, by
+# the series of the receiver and of the sender. Any other is counted like one from the same series.
+KEEPALIVE_BYTES = {
+    ("3.4", "3.4"): (30, 30),
+    ("3.5", "3.5"): (30, 30),
+    ("3.6", "3.6"): (20, 20),
+    ("3.6", "3.5"): (32, 20),
+    ("3.7", "3.7"): (2, 2),
+    ("3.7", "3.6"): (20, 2),
+}
+
+
+def keepalive_bytes(receiver, sender):
+    """Take two versions. A series that nobody has measured has a size that nobody expects."""
+    own = KEEPALIVE_BYTES.get((receiver[:3], receiver[:3]), (1, 1))
+    return KEEPALIVE_BYTES.get((receiver[:3], sender[:3]), own)
 
 
 def scrapes(
@@ -17,7 +35,7 @@ def scrapes(
     stalled="",
     posts="",
     seed=0,
-    sizes=None,
+    versions=None,
     period=None,
     lost_at=-inf,
 ):
@@ -33,21 +51,25 @@ def scrapes(
     streams = [a + b for a in members for b in members if a != b]
     phases = {stream: [start + random.uniform(0, spread) for _ in "12"] for stream in streams}
 
-    def beats(stream, at, second_at=None):
-        ends = zip((at, second_at or at), phases[stream], strict=True)
-        counts = (floor((100 + end - phase) / period) for end, phase in ends)
-        return 0 if stream in closed.split() else sum(counts)
+    versions = dict.fromkeys(members, "3.5.30") | (versions or {})
+
+    def beats(stream, counted_by, at, second_at=None):
+        sizes = keepalive_bytes(versions[counted_by], versions[stream[0]])
+        ends = zip(sizes, (at, second_at or at), phases[stream], strict=True)
+        octets = (size * floor((100 + end - phase) / period) for size, end, phase in ends)
+        return 0 if stream in closed.split() else sum(octets)
 
     def messages(stream, at):
         return HEARTBEAT_BYTES * floor(100 + 10 * at) * ("a" in stream)
 
     def counters(member, at):
-        size, peers = (sizes or {}).get(member, 30), members.replace(member, "")
+        peers = members.replace(member, "")
         silent = (*lost.split(), *stalled.split(), *posts.split())
         until = {p: min(at, max(lost_at, -1)) if p + member in silent else at for p in peers}
         keepalives = sum(
             beats(
                 p + member,
+                member,
                 until[p] - random.uniform(0, 0.1) * (until[p] == at),
                 at * (p + member in stalled.split()),
             )
@@ -55,15 +77,17 @@ def scrapes(
         )
         return Traffic(
             at,
-            size * keepalives,
+            keepalives,
             {
                 p: messages(p + member, at if p + member in posts.split() else until[p])
                 for p in peers
                 if "a" in p + member
             },
-            {p: size * beats(member + p, at) + messages(member + p, at) for p in peers},
+            {p: beats(member + p, member, at) + messages(member + p, at) for p in peers},
+            keepalive_sizes(
+                version_of(versions[member]), {p: version_of(versions[p]) for p in peers}
+            ),
             frozenset(p for p in peers if member + p in closed.split()),
-            pair_bytes=2 * size,
         )
 
     return {member: [counters(member, at) for at in times] for member in members}

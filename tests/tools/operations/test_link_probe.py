@@ -1,5 +1,6 @@
 """The links between followers, from a few seconds of their counters."""
 
+from itertools import product
 from random import Random
 
 import pytest
@@ -25,7 +26,6 @@ AGENT = [0.0, 5.0, 10.0, 15.0, 20.0]
 CASES = [
     pytest.param("bc", {}, FollowerLinks(), id="three healthy members"),
     pytest.param("bcde", {}, FollowerLinks(), id="five"),
-    pytest.param("bcde", {"sizes": {"b": 20, "c": 20}}, FollowerLinks(), id="during an upgrade"),
     pytest.param("bc", {"lost": "bc cb"}, FollowerLinks(links("bc")), id="dropped packets"),
     pytest.param("bcde", {"lost": "ce ec"}, FollowerLinks(links("ce")), id="one of six links"),
     pytest.param("bc", {"closed": "bc cb"}, FollowerLinks(links("bc")), id="neither dials"),
@@ -70,12 +70,37 @@ def test_links_are_known_whatever_the_phases(followers, faults, expected, times)
         assert measured(followers, times, seed=seed, **faults) == expected
 
 
+def upgrades(members):
+    """Return each state that an upgrade of these members can go through."""
+    pairs = (("3.5.30", "3.6.18"), ("3.6.18", "3.7.5"))
+    states = {one for pair in pairs for one in product(pair, repeat=len(members))}
+    return [dict(zip(members, one, strict=True)) for one in sorted(states)]
+
+
+# Beside the keepalives of 3.6 peers, those of a 3.7 peer weigh little, and take longer to count.
+@pytest.mark.parametrize("times", [OFTEN, [*AGENT, 25.0, 30.0]], ids=["ok-to-stop", "agent"])
+@pytest.mark.parametrize("followers", ["bc", pytest.param("bcde", marks=pytest.mark.exhaustive)])
+def test_each_mix_of_versions_is_healthy_and_shows_a_cut(followers, times):
+    for versions, seed in product(upgrades(f"a{followers}"), range(3)):
+        healthy, cut = (
+            measured(followers, times, seed=seed, versions=versions, lost=lost)
+            for lost in ("", "bc cb")
+        )
+
+        assert healthy == FollowerLinks(), versions
+        assert cut == FollowerLinks(links("bc")), versions
+
+
 @pytest.mark.parametrize("followers", ["bc", "bcde"])
 def test_few_scrapes_give_the_right_answer_or_none(followers):
-    for seed in range(150):
+    for seed in range(400):
         random = Random(seed)
         times = sorted(random.uniform(0, 7) for _ in range(random.randint(0, 5)))
-        healthy, cut = (measured(followers, times, seed=seed, lost=lost) for lost in ("", "bc cb"))
+        versions = random.choice(upgrades(f"a{followers}")) if seed >= 150 else None
+        healthy, cut = (
+            measured(followers, times, seed=seed, lost=lost, versions=versions)
+            for lost in ("", "bc cb")
+        )
 
         assert not healthy.broken
         assert ("b", "c") in cut.broken | cut.unseen

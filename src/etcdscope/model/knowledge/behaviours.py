@@ -41,3 +41,8 @@ KEEPALIVE_BYTES: Final = Behaviour(
     "server/etcdserver/api/rafthttp/stream.go",
     {(3, 0, 0): 30, (3, 6, 0): 20, (3, 7, 0): 2},
 )
+KEEPALIVE_BYTES_FROM_OLDER: Final = Behaviour(
+    "the same for one of the two streams from a peer that runs the series before",
+    "server/etcdserver/api/rafthttp/msg_codec.go",
+    {(3, 0, 0): 30, (3, 6, 0): 32, (3, 7, 0): 20},
+)

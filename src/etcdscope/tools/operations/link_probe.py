@@ -13,10 +13,11 @@ from etcdscope.core.detect.facts.arrivals import (
     Scrapes,
     Traffic,
     keepalive_period,
-    pair_bytes,
 )
+from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes, keepalive_sizes
 from etcdscope.core.detect.status.blame import blame
 from etcdscope.core.detect.status.directions import flows, sample
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.links import Link, both_ways, link_of, links_among
 from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import ClusterState, MemberFacts
@@ -49,10 +50,11 @@ async def measure_links(
     followers = links_among(member.id for member in _followers(cluster))
     scrapes: dict[str, list[Traffic]] = {member.id: [] for member in running}
     failures = dict.fromkeys(scrapes, 0)
+    sizes = {member.id: one for member in running if (one := _sizes_at(cluster, member))}
 
     async def scrape(member: MemberFacts) -> None:
         try:
-            counters = await _scrape(member, read_metrics, clock)
+            counters = await _scrape(member, sizes[member.id], read_metrics, clock)
         except TimeoutError:
             failures[member.id] += not (member.counts_traffic or scrapes[member.id])
             return
@@ -61,7 +63,7 @@ async def measure_links(
 
     began = clock.now()
     while True:
-        readable = [member for member in running if failures[member.id] < MAX_FAILURES]
+        readable = [m for m in running if m.id in sizes and failures[m.id] < MAX_FAILURES]
         period = keepalive_period(scrapes)
         links = follower_links(scrapes, period, followers)
         seconds = (
@@ -100,7 +102,10 @@ def with_links(
     measured = links_among(member.id for member in measured_in.members if member.healthy)
     new = links_among(member.id for member in _followers(cluster)) - measured
     counting = {m.id for m in (*measured_in.members, *cluster.members) if m.counts_traffic}
-    members = tuple(replace(m, counts_traffic=m.id in counting) for m in cluster.members)
+    members = tuple(
+        replace(m, counts_traffic=m.id in counting and _sizes_at(cluster, m) is not None)
+        for m in cluster.members
+    )
     return replace(cluster, members=members, links=replace(links, unseen=links.unseen | new))
 
 
@@ -108,7 +113,14 @@ def _followers(cluster: ClusterState) -> list[MemberFacts]:
     return [m for m in cluster.members if m.healthy and m.id != cluster.leader_id]
 
 
-async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock) -> Traffic | None:
+def _sizes_at(cluster: ClusterState, member: MemberFacts) -> KeepaliveSizes | None:
+    of_peers = {peer.id: version_of(peer.version) for peer in cluster.members if peer is not member}
+    return keepalive_sizes(version_of(member.version), of_peers)
+
+
+async def _scrape(
+    member: MemberFacts, sizes: KeepaliveSizes, read_metrics: MetricsReader, clock: Clock
+) -> Traffic | None:
     """Errors: TimeoutError."""
     began = clock.now()
     try:
@@ -128,5 +140,4 @@ async def _scrape(member: MemberFacts, read_metrics: MetricsReader, clock: Clock
     )
     keepalives = received.pop(KEEPALIVE_SENDER_ID, 0.0)  # the series appears with the first one
     inactive = frozenset(peer.decode() for peer in _INACTIVE.findall(page))
-    size = pair_bytes(member.version)
-    return Traffic(began + half, keepalives, received, sent, inactive, half, size)
+    return Traffic(began + half, keepalives, received, sent, sizes, inactive, half)

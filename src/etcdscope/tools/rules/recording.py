@@ -8,16 +8,35 @@ leadership keep their old values, so ``cluster:etcd_has_leader:max`` leaves it o
 ``cluster:etcd_margin:count`` is how many more members can fail before etcd refuses writes.
 """
 
+from collections import defaultdict
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from etcdscope.core.detect.facts.scrapes import KEEPALIVE_BYTES_PER_SECOND
+from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes
+from etcdscope.core.detect.facts.scrapes import lowest_raft_rate
+from etcdscope.model.knowledge.behaviours import KEEPALIVE_BYTES, NEWEST_KNOWN_SERIES
 from etcdscope.tools.rules.members import MemberQueries, with_member_label
 
 _SENT = "max by ($cluster, instance, pod) (irate(etcd_network_peer_sent_bytes_total{$etcd}[3m]))"
 _COMMITS = "idelta(etcd_server_proposals_committed_total{$etcd}[3m])"
 _FAILS = "irate(etcd_server_proposals_failed_total{$etcd}[3m])"
+
+
+def _sends_only_keepalives() -> str:
+    """Return the members that send less than Raft would, on the series whose keepalives we know."""
+    major, newest = NEWEST_KNOWN_SERIES
+    minors = defaultdict[int, list[str]](list)
+    for minor in range(newest + 1):
+        if size := KEEPALIVE_BYTES.of((major, minor, 0)):
+            minors[size].append(str(minor))
+    return "\n  or ".join(
+        f"{_SENT} < {lowest_raft_rate(KeepaliveSizes(size)):g} and on ($cluster, instance, pod)"
+        f' etcd_server_version{{$etcd, server_version=~"{major}[.]({"|".join(some)})[.].*"}}'
+        for size, some in minors.items()
+    )
+
+
 # A leader that sends nothing at all has no peers: then only its own failing writes show it.
 _RAFT_BLOCKED = f"""\
 etcd_server_has_leader{{$etcd}} == 1
@@ -28,7 +47,9 @@ and on ($cluster, instance, pod) (
   {_SENT} > 0
   or {_FAILS} > 0 and etcd_server_proposals_pending{{$etcd}} > 0
 )
-unless on ($cluster, instance, pod) {_SENT} >= {KEEPALIVE_BYTES_PER_SECOND:g}"""
+unless on ($cluster, instance, pod) (
+  {_SENT} > 0 unless ({_sends_only_keepalives()})
+)"""
 
 _MEMBERS = MemberQueries("$etcd", "$cluster")
 _LEADERS = _MEMBERS.each(

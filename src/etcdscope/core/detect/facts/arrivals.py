@@ -6,15 +6,14 @@ under one name for all peers, so they show how many peers a member hears, and no
 sent to a peer include both kinds. They go on growing over a cut link, until its buffer is full.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import combinations, pairwise
 from math import ceil, floor, inf
 from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.knowledge.version import version_of
-from etcdscope.model.records import replace
+from etcdscope.core.detect.facts.keepalive_sizes import STREAMS_PER_PEER, KeepaliveSizes, Streams
 
 KEEPALIVE_SENDER_ID: Final = "0"
 # The period is a third of --raft-read-timeout, which is at least 5 s.
@@ -35,32 +34,26 @@ IN_FLIGHT_SECONDS: Final = 0.05
 SAME_ROUND_SECONDS: Final = 0.3
 # A leader's heartbeats are at most half a second apart.
 MIN_STALL_SECONDS: Final = 0.8
-# A vote request and the keepalives of one second.
-MAX_CAMPAIGN_BYTES: Final = 130.0
+# No request for a vote is larger.
+MAX_VOTE_BYTES: Final = 70.0
 
 
 class Traffic(Struct, frozen=True):
     """The byte counters of a member, which etcd read within ``uncertainty`` seconds of ``at``.
 
     ``inactive``: the peers to which it has given up its connections.
-    ``pair_bytes``: the size of the two keepalives that a peer sends in each period.
     """
 
     at: float
     keepalives: float
     received: Mapping[str, float]
     sent: Mapping[str, float]
+    sizes: KeepaliveSizes
     inactive: frozenset[str] = frozenset()
     uncertainty: float = 0.0
-    pair_bytes: float = 60.0
 
 
 Scrapes = Sequence[Traffic]  # of one process, oldest first
-
-
-def pair_bytes(version: str | None) -> float:
-    """Return the size of a peer's two keepalives, as a member of that version counts them."""
-    return 40.0 if (version_of(version) or (3, 5)) >= (3, 6) else 60.0
 
 
 # --- keepalives ----------------------------------------------------------------------------------
@@ -96,7 +89,7 @@ def keepalive_period(scrapes: Mapping[str, Scrapes]) -> KeepalivePeriod:
                 continue
             first, last = own[0], own[-1]
             seconds, doubt = _span(first, last, JITTER_SECONDS)
-            beats = (last.sent.get(peer, 0.0) - first.sent.get(peer, 0.0)) / last.pair_bytes
+            beats = _sent(first, last, peer) / last.sizes.sent_per_period
             if USUAL_PERIOD.beats(first, last)[0] >= MISSED_KEEPALIVES and _keeps_pace(own, peer):
                 return USUAL_PERIOD
             lows.append((seconds - doubt) / (beats + 1))
@@ -109,8 +102,7 @@ def keepalive_period(scrapes: Mapping[str, Scrapes]) -> KeepalivePeriod:
 def _keeps_pace(scrapes: Scrapes, peer: str) -> bool:
     """Return whether the peer was sent all keepalives that the usual period makes due."""
     return all(
-        last.sent.get(peer, 0.0) - first.sent.get(peer, 0.0)
-        >= USUAL_PERIOD.beats(first, last)[0] * last.pair_bytes
+        _sent(first, last, peer) >= USUAL_PERIOD.beats(first, last)[0] * last.sizes.sent_per_period
         for first, last in combinations((scrapes[0], *scrapes[-PACE_SCRAPES:]), 2)
     )
 
@@ -123,57 +115,86 @@ class Heard(Struct, frozen=True):
     since: float
 
 
-def peers_heard(scrapes: Scrapes, peers: int, period: KeepalivePeriod, jitter: float) -> Heard:
+def peers_heard(
+    scrapes: Scrapes, peers: Collection[str], period: KeepalivePeriod, jitter: float
+) -> Heard:
     """Return the narrowest range that the latest scrapes agree on.
 
-    For example, each stream has one or two keepalives in any 3 s. So 240 bytes in that time are
-    those of two to four peers. Each further pair of scrapes narrows the range.
+    For example, each stream has one or two keepalives in any 3 s. So eight keepalives in that time
+    are those of two to four peers. Each further pair of scrapes narrows the range.
     """
-    heard, least, most = Heard(0, peers, scrapes[-1].at), 0.0, float(peers)
-    for start in reversed(range(len(scrapes) - 1)):
-        first, later = scrapes[start], scrapes[start + 1 :]
-        for last in later:
-            fewest_beats, most_beats = period.beats(first, last, jitter)
-            least = max(least, _pairs(first, last) / most_beats)
-            most = min(most, _pairs(first, last) / fewest_beats) if fewest_beats else most
-        at_least, at_most = min(ceil(round(least, 2)), peers), floor(round(most, 2))
-        if at_least > at_most:
-            break  # the number changed before the later scrapes
-        due, _ = period.beats(first, scrapes[-1], jitter)
-        # A single interval may be long, and the number may have changed within it.
-        has_lasted = due >= MISSED_KEEPALIVES and len(later) > 1
-        heard = Heard(at_least, at_most if has_lasted else peers, first.at)
-        if heard.at_least == heard.at_most or due > PERIODS_PER_PEER * (peers + 1):
-            break
-    return heard
+    selections = scrapes[-1].sizes.of_some(peers)
+    return _narrowest(scrapes, selections, STREAMS_PER_PEER, period, jitter)
 
 
-def one_stream_stalls(scrapes: Scrapes, peers: int, period: KeepalivePeriod) -> bool:
+def one_stream_stalls(scrapes: Scrapes, peers: Collection[str], period: KeepalivePeriod) -> bool:
     """Return whether a member has received keepalives on an odd number of streams.
 
     A cut silences both streams of a peer, whereas loss stalls each connection on its own.
     """
-    by_stream = [replace(one, pair_bytes=one.pair_bytes / 2) for one in scrapes]
-    heard = peers_heard(by_stream, 2 * peers, period, JITTER_SECONDS) if scrapes else None
-    return heard is not None and heard.at_least == heard.at_most and heard.at_least % 2 == 1
+    if not scrapes:
+        return False
+    selections = scrapes[-1].sizes.of_some(peers, whole_peers=False)
+    heard = _narrowest(scrapes, selections, 1, period, JITTER_SECONDS)
+    return heard.at_least == heard.at_most and heard.at_least % 2 == 1
 
 
-def may_miss_keepalives(scrapes: Scrapes, peers: int, period: KeepalivePeriod) -> bool:
+def _narrowest(
+    scrapes: Scrapes,
+    possible: Sequence[Streams],
+    unit: int,
+    period: KeepalivePeriod,
+    jitter: float,
+) -> Heard:
+    """Return how many units of streams are heard. A surplus of bytes still means that all are."""
+    sizes, streams = scrapes[-1].sizes, max(one.count for one in possible)
+    units = streams // unit
+    heard = Heard(0, units, scrapes[-1].at)
+    for start in reversed(range(len(scrapes) - 1)):
+        first, later = scrapes[start], scrapes[start + 1 :]
+        for last in later:
+            octets, beats = last.keepalives - first.keepalives, period.beats(first, last, jitter)
+            possible = [
+                one
+                for one in possible
+                if (
+                    octets >= beats[0] * sizes.bytes_per_period(one)
+                    if one.count == streams
+                    else sizes.can_add_up(one, octets, beats)
+                )
+            ]
+        if not possible:
+            break  # the number changed before the later scrapes
+        counts = [one.count // unit for one in possible]
+        due, _ = period.beats(first, scrapes[-1], jitter)
+        # A single interval may be long, and the number may have changed within it.
+        has_lasted = due >= MISSED_KEEPALIVES and len(later) > 1
+        heard = Heard(min(counts), max(counts) if has_lasted else units, first.at)
+        if heard.at_least == heard.at_most or due > PERIODS_PER_PEER * (units + 1):
+            break
+    return heard
+
+
+def may_miss_keepalives(scrapes: Scrapes, peers: Collection[str], period: KeepalivePeriod) -> bool:
     """Return whether a keepalive that was due between two of the latest scrapes has not arrived."""
+    if not scrapes:
+        return False
+    octets = scrapes[-1].sizes.bytes_per_period(scrapes[-1].sizes.of_all(peers))
     return any(
-        _pairs(first, last) < period.beats(first, last)[0] * peers
+        last.keepalives - first.keepalives < period.beats(first, last)[0] * octets
         for first, last in combinations(scrapes[-LATEST_SCRAPES:], 2)
     )
 
 
-def backlogs(scrapes: Scrapes, period: KeepalivePeriod) -> list[float]:
+def backlogs(scrapes: Scrapes, peer: str, period: KeepalivePeriod) -> list[float]:
     """Return when a single peer's keepalives came in a burst that made up for a pause.
 
     More keepalives in all than one peer sends are no backlog, but those of a second peer.
     """
 
     def exceed(first: Traffic, last: Traffic) -> bool:
-        return _pairs(first, last) > period.beats(first, last)[1]
+        octets = last.sizes.bytes_per_period(last.sizes.of_all((peer,), at_most=True))
+        return last.keepalives - first.keepalives > period.beats(first, last)[1] * octets
 
     times = [-inf]
     for end, last in enumerate(scrapes):
@@ -185,8 +206,8 @@ def backlogs(scrapes: Scrapes, period: KeepalivePeriod) -> list[float]:
     return times[1:]
 
 
-def _pairs(first: Traffic, last: Traffic) -> float:
-    return (last.keepalives - first.keepalives) / last.pair_bytes
+def _sent(first: Traffic, last: Traffic, peer: str) -> float:
+    return last.sent.get(peer, 0.0) - first.sent.get(peer, 0.0)
 
 
 def _span(first: Traffic, last: Traffic, jitter: float) -> tuple[float, float]:
@@ -229,8 +250,8 @@ def flow(scrapes: Mapping[str, Scrapes], sender: str, receiver: str) -> Flow:
 
 def _sent_raft(before: Traffic, after: Traffic, peer: str) -> bool:
     """Return whether the bytes sent are too many for keepalives, or not whole keepalives."""
-    octets = after.sent.get(peer, 0.0) - before.sent.get(peer, 0.0)
-    return octets > USUAL_PERIOD.beats(before, after)[1] * after.pair_bytes or octets % 10 > 0
+    octets, (_, most) = _sent(before, after, peer), USUAL_PERIOD.beats(before, after)
+    return octets > most * after.sizes.sent_per_period or octets % after.sizes.own > 0
 
 
 def _between(
@@ -257,11 +278,9 @@ def _has_stalled(
     if seconds - doubt < MIN_STALL_SECONDS:
         return False
     start, end = first.at - SAME_ROUND_SECONDS, last.at + SAME_ROUND_SECONDS
-    around = [
-        after.sent[peer] - before.sent.get(peer, 0.0)
+    busy_rounds = sum(
+        _sent(before, after, peer) > MAX_VOTE_BYTES + after.sizes.sent_per_period
         for before, after in sends
         if after.at >= start and before.at <= end
-    ]
-    return sum(octets > MAX_CAMPAIGN_BYTES for octets in around) > 2 or bool(
-        _between(sends, first, last)
     )
+    return busy_rounds > 2 or bool(_between(sends, first, last))

@@ -93,7 +93,7 @@ def _is_heard(window: Window, peer: str, member: str) -> bool | None:
     if not scrapes:
         return None
     all_scrapes = {peer: scrapes, **dict.fromkeys(streams, ())}
-    heard = peers_heard(scrapes, len(streams), keepalive_period(all_scrapes), JITTER_SECONDS)
+    heard = peers_heard(scrapes, streams, keepalive_period(all_scrapes), JITTER_SECONDS)
     senders = [m for m in streams if flow(all_scrapes, m, peer).heard_by == scrapes[-1].at]
     if member in senders or heard.at_least >= len(streams):
         return True

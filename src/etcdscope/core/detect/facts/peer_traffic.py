@@ -5,7 +5,10 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.core.detect.facts.agent_lag import range_widths, total_lag
-from etcdscope.core.detect.facts.arrivals import KEEPALIVE_SENDER_ID, Traffic, pair_bytes
+from etcdscope.core.detect.facts.arrivals import KEEPALIVE_SENDER_ID, Traffic
+from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes, keepalive_sizes
+from etcdscope.core.detect.facts.liveness import responds
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     METRICS_SECONDS,
@@ -14,7 +17,7 @@ from etcdscope.model.signal import (
     VERSION,
     Signal,
 )
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # This has several stalls of a lossy link, and three scrapes of a healthy cluster.
 LOOKBACK_SECONDS: Final = 45.0
@@ -22,9 +25,27 @@ LOOKBACK_SECONDS: Final = 45.0
 _USUAL_SCRAPE_SECONDS: Final = 0.05
 
 
+@cached_per_window
+def sizes_at(window: Window, member: str) -> KeepaliveSizes | None:
+    """Return the sizes of keepalives, without which the member's counters show nothing.
+
+    A peer that does not respond may have been restarted with another version.
+    """
+    of_peers = {
+        peer.id: _version(window, peer.id) if responds(window, peer.id) else None
+        for peer in window.members
+        if peer.id != member
+    }
+    return keepalive_sizes(_version(window, member), of_peers)
+
+
+def _version(window: Window, member: str) -> Version | None:
+    return version_of(window.string(member, VERSION, within=VERSION.keep))
+
+
 def scraped_at(window: Window, member: str) -> float | None:
-    """Return when the member's counters were last read, or None if they are stale."""
-    if not window.fresh(member, PEER_RECEIVED_BYTES):
+    """Return when the member's counters were last read, or None if they show nothing now."""
+    if not window.fresh(member, PEER_RECEIVED_BYTES) or not sizes_at(window, member):
         return None
     peers = window.keys(member, PEER_RECEIVED_BYTES)
     return max(window.columns(member, PEER_RECEIVED_BYTES, peer).newest.at for peer in peers)
@@ -32,20 +53,23 @@ def scraped_at(window: Window, member: str) -> float | None:
 
 def scrapes_of(window: Window, member: str, over: float = LOOKBACK_SECONDS) -> list[Traffic]:
     """Return the scrapes of the member's present process. A counter without a series is 0."""
+    if (sizes := sizes_at(window, member)) is None:
+        return []
     sent, received, active = (
         _by_time(window, member, signal, over)
         for signal in (PEER_SENT_BYTES, PEER_RECEIVED_BYTES, ACTIVE_PEERS)
     )
     durations = dict(window.samples(member, METRICS_SECONDS, over=over))
     widths = range_widths(window, member, METRICS_SECONDS)
-    size = pair_bytes(window.string(member, VERSION, within=VERSION.keep))
     scrapes = []
     for at in sorted({*sent, *received}):
         took = durations.get(at) or _USUAL_SCRAPE_SECONDS + total_lag(window, at - 1.0, at + 1.0)
         half = (took + widths.get(at, 0.0)) / 2
         keepalives = received[at].pop(KEEPALIVE_SENDER_ID, 0.0)
         inactive = frozenset(peer for peer, is_active in active[at].items() if not is_active)
-        scrapes.append(Traffic(at - half, keepalives, received[at], sent[at], inactive, half, size))
+        scrapes.append(
+            Traffic(at - half, keepalives, received[at], sent[at], sizes, inactive, half)
+        )
     restarts = (n for n, pair in enumerate(pairwise(scrapes), 1) if _has_restarted(*pair))
     return scrapes[max(restarts, default=0) :]
 

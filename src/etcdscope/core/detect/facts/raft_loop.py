@@ -12,10 +12,11 @@ from math import ceil, floor, inf
 from msgspec import Struct
 
 from etcdscope.core.detect.facts.agent_lag import longest_lag
-from etcdscope.core.detect.facts.arrivals import KEEPALIVE_SENDER_ID
+from etcdscope.core.detect.facts.arrivals import KEEPALIVE_SENDER_ID, SHORTEST_PERIOD_SECONDS
 from etcdscope.core.detect.facts.flags import longest_election_timeout
 from etcdscope.core.detect.facts.liveness import responds
 from etcdscope.core.detect.facts.member_lists import recently_removed
+from etcdscope.core.detect.facts.peer_traffic import sizes_at
 from etcdscope.core.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.core.detect.facts.waits import waits
 from etcdscope.model.reading import Histogram
@@ -42,9 +43,6 @@ RAFT_HANG_SECONDS = 1.7
 STALL_GRACE_SECONDS = 8.0
 # Two scrapes at the normal interval lie within this many seconds.
 TWO_SCRAPES_SECONDS = 11.0
-# rafthttp sends keepalives on both streams to a peer without the raft loop. Raft's heartbeats add
-# up to far more bytes.
-KEEP_ALIVE_BYTES, KEEP_ALIVE_INTERVAL_SECONDS = 60, 5 / 3
 
 
 class BlockedRaftLoop(Struct, frozen=True):
@@ -149,9 +147,7 @@ def _unsent_entries(window: Window, member: str, applied: float, since: float) -
         if m.id != member and responds(window, m.id) and _waits_for(window, m.id, member, since)
     ]
     over = min(window.now - since, TWO_SCRAPES_SECONDS)
-    silent = all(
-        _only_keepalives_sent(window.samples(member, PEER_SENT_BYTES, p, over=over)) for p in peers
-    )
+    silent = all(_keepalives_sent(window, member, peer, over) is not None for peer in peers)
     return last_indexes[-1] - applied if silent and len(peers) + 1 >= window.quorum else 0.0
 
 
@@ -159,7 +155,7 @@ def _waits_for(window: Window, peer: str, leader_id: str, since: float) -> bool:
     """Return whether the peer still follows the leader, or timed out although the link works."""
     if window.string(peer, RAFT_LEAD) == "":
         alive = Measurements(window, peer).increase(
-            PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=2 * KEEP_ALIVE_INTERVAL_SECONDS
+            PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=2 * SHORTEST_PERIOD_SECONDS
         )
         return bool(alive) and window.number(peer, ACTIVE_PEERS, leader_id) == 1
     return window.held_seconds(peer, RAFT_LEAD, leader_id) > window.now - since
@@ -179,24 +175,28 @@ def _ignores_heartbeats(window: Window, member: str, since: float) -> bool:
     sent = window.samples(member, PEER_SENT_BYTES, leader_id, over=over)
     if len(sent) < 2 or (seconds := sent[-1].at - sent[0].at) < RAFT_HANG_SECONDS:
         return False
-    keepalives = sent[-1].value - sent[0].value
-    if not _only_keepalives_sent(sent):
-        return False
+    keepalives = _keepalives_sent(window, member, leader_id, over)
     received = window.samples(member, PEER_RECEIVED_BYTES, leader_id, over=over)
     return (
-        keepalives >= KEEP_ALIVE_BYTES * floor(seconds / KEEP_ALIVE_INTERVAL_SECONDS)
+        keepalives is not None
+        and keepalives >= floor(seconds / SHORTEST_PERIOD_SECONDS)
         and len(received) == len(sent)
         and all(new.value > old.value for old, new in pairwise(received))
-        and received[-1].value - received[0].value > 2 * keepalives
+        and received[-1].value - received[0].value > 2 * (sent[-1].value - sent[0].value)
     )
 
 
-def _only_keepalives_sent(sent: Sequence[Sample]) -> bool:
-    if len(sent) < 2 or (seconds := sent[-1].at - sent[0].at) < KEEP_ALIVE_INTERVAL_SECONDS / 2:
-        return False
-    return sent[-1].value - sent[0].value <= KEEP_ALIVE_BYTES * ceil(
-        seconds / KEEP_ALIVE_INTERVAL_SECONDS
-    )
+def _keepalives_sent(window: Window, member: str, peer: str, over: float) -> float | None:
+    """Return how many keepalives each stream has sent, or None unless that was all that it sent.
+
+    rafthttp sends them without the raft loop. Raft's heartbeats add up to far more bytes.
+    """
+    sent, sizes = window.samples(member, PEER_SENT_BYTES, peer, over=over), sizes_at(window, member)
+    periods = (sent[-1].at - sent[0].at) / SHORTEST_PERIOD_SECONDS if sent else 0.0
+    if sizes is None or periods < 0.5:
+        return None
+    keepalives = (sent[-1].value - sent[0].value) / sizes.sent_per_period
+    return keepalives if keepalives <= ceil(periods) else None
 
 
 def _other_leader(window: Window, member: str, since: float) -> str:

@@ -3,8 +3,11 @@
 from collections.abc import Sequence
 
 from etcdscope.core.detect.facts.agent_lag import OVERLOADED_MAX_AGE_SECONDS, may_poll_less
+from etcdscope.core.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS
+from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes
 from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.facts.liveness import responds
+from etcdscope.core.detect.facts.peer_traffic import sizes_at
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -35,8 +38,8 @@ RESTART_GRACE_SECONDS = 12.0
 # Half an interval allows for the duration of a scrape and for remote write.
 OVERDUE_AFTER_SCRAPES = 1.5
 DIAGNOSIS_SCRAPES = 4.0
-# The streams to a peer send 36 bytes per second of keepalives. Each heartbeat response adds 45.
-KEEPALIVE_BYTES_PER_SECOND = 50.0
+# Raft sends a peer more bytes per second than this, even with only one heartbeat in that time.
+MIN_RAFT_BYTES_PER_SECOND = 14.0
 # etcd gives up a proposal after 5 s and two election timeouts (ReqTimeout).
 REQUEST_TIMEOUT_SECONDS = 7.0
 # Pseudo-endpoints for readings about Prometheus itself: failed queries, missing series, stale data.
@@ -193,6 +196,16 @@ def raft_blocked(window: Window, member: str) -> bool:
     )
 
 
+def lowest_raft_rate(sizes: KeepaliveSizes) -> float:
+    """Return the bytes per second to a peer below which a member sends it only keepalives."""
+    return sizes.sent_per_period / SHORTEST_PERIOD_SECONDS + MIN_RAFT_BYTES_PER_SECOND
+
+
+def _is_only_keepalives(window: Window, member: str, rate: float) -> bool:
+    sizes = sizes_at(window, member)
+    return sizes is not None and rate < lowest_raft_rate(sizes)
+
+
 def _started_between_scrapes(window: Window, member: str) -> bool:
     """The counts of two processes may be equal by chance."""
     return len(set(window.columns(member, PROCESS_START).values[-2:])) > 1
@@ -207,9 +220,8 @@ def _ignores_entries(window: Window, member: str) -> bool:
         (window.number(peer.id, COMMITTED_INDEX) or 0.0) > index
         and window.string(peer.id, RAFT_LEAD) == peer.id
         and Measurements(window, member).increase(PEER_RECEIVED_BYTES, peer.id, over=0.0)
-        and 0
-        < (Measurements(window, member).rate(PEER_SENT_BYTES, peer.id, over=0.0) or 0.0)
-        < KEEPALIVE_BYTES_PER_SECOND
+        and (sent := Measurements(window, member).rate(PEER_SENT_BYTES, peer.id, over=0.0) or 0.0)
+        and _is_only_keepalives(window, member, sent)
         for peer in window.members
     )
 
@@ -246,7 +258,7 @@ def _skips_heartbeats(window: Window, member: str) -> bool:
     sent = _rates(window, member, PEER_SENT_BYTES)
     if (
         not sent
-        or max(sent.values()) >= KEEPALIVE_BYTES_PER_SECOND
+        or not _is_only_keepalives(window, member, max(sent.values()))
         or not window.held_seconds(member, HAS_LEADER, 1.0)
     ):
         return False

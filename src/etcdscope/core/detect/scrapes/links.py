@@ -7,16 +7,14 @@ silent follower active for minutes. But both ends then hear one peer fewer than 
 from collections.abc import Iterator
 from typing import Final
 
-from etcdscope.core.detect.facts.arrivals import (
-    KEEPALIVE_SENDER_ID,
-    SHORTEST_PERIOD_SECONDS,
-    pair_bytes,
-)
+from etcdscope.core.detect.facts.arrivals import KEEPALIVE_SENDER_ID, SHORTEST_PERIOD_SECONDS
+from etcdscope.core.detect.facts.keepalive_sizes import STREAMS_PER_PEER, KeepaliveSizes, Streams
 from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.facts.liveness import responds
+from etcdscope.core.detect.facts.peer_traffic import sizes_at
 from etcdscope.core.detect.facts.shutdown import process_restarts
 from etcdscope.model.finding import Finding, RuledOut, Severity, Subject
-from etcdscope.model.signal import LEADER_CHANGES, PEER_RECEIVED_BYTES, RAFT_LEAD, VERSION
+from etcdscope.model.signal import LEADER_CHANGES, PEER_RECEIVED_BYTES, RAFT_LEAD
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
@@ -79,10 +77,29 @@ def _peers_heard(window: Window, member: str) -> float | None:
     last = counts[-1]
     start = last.at - _counting_seconds(window) + window.interval / 2
     first = next((one for one in reversed(counts) if one.at <= start), None)
-    if first is None or last.value < first.value:
+    sizes = sizes_at(window, member)
+    if first is None or last.value < first.value or sizes is None:
         return None
-    size = pair_bytes(window.string(member, VERSION, within=VERSION.keep))
-    return (last.value - first.value) / size * SHORTEST_PERIOD_SECONDS / (last.at - first.at)
+    periods = (last.at - first.at) / SHORTEST_PERIOD_SECONDS
+    rate = (last.value - first.value) / periods
+    peers = [m.id for m in window.members if m.id != member and responds(window, m.id)]
+    streams = _likeliest(sizes, peers, rate, periods)
+    return rate / sizes.bytes_per_period(streams) * streams.count / STREAMS_PER_PEER
+
+
+def _likeliest(sizes: KeepaliveSizes, peers: list[str], rate: float, periods: float) -> Streams:
+    """Return the most peers whose keepalives give this rate, or else those that come closest.
+
+    That matters among mixed versions, whose keepalives differ in size. Each stream may have had
+    one keepalive more or less.
+    """
+
+    def rank(streams: Streams) -> tuple[float, int]:
+        octets = sizes.bytes_per_period(streams)
+        return max(abs(rate - octets) - octets / periods, 0.0), -streams.count
+
+    selections = (one for one in sizes.of_some(peers) if one.count)
+    return min(selections, key=rank, default=Streams(STREAMS_PER_PEER))
 
 
 def _has_kept_following(window: Window, member: str, leader_id: str) -> bool:

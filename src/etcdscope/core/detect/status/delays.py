@@ -39,7 +39,8 @@ def delays(
     if len(pair := scrapes.keys() - before.blame.cut_off) == 2:
         for sender, receiver in permutations(pair):
             own = [one for one in scrapes[receiver] if one.at > alone_since]
-            late[sender, receiver] = (*late.get((sender, receiver), ()), *backlogs(own, period))
+            bursts = backlogs(own, sender, period)
+            late[sender, receiver] = (*late.get((sender, receiver), ()), *bursts)
     return {
         direction: times
         for direction, found in late.items()

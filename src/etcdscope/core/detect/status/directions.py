@@ -150,7 +150,7 @@ def sample(
     for (sender, receiver), since in missing.items():
         is_new = (sender, receiver) not in known.was_cut and (receiver, sender) not in missing
         later = [one for one in scrapes[receiver] if one.at >= changed_at]
-        if is_new and one_stream_stalls(later, peers, period):
+        if is_new and one_stream_stalls(later, scrapes.keys() - {receiver}, period):
             found[sender, receiver] = LinkSample(LinkSign.ONE_STREAM_STALLS, since)
             continue
         count = heard.get(receiver, Heard(0, peers, since))
@@ -201,8 +201,11 @@ def _heard(
     recent = {m: [one for one in own if one.at >= since] for m, own in scrapes.items()}
     slowest = max((one.uncertainty for own in recent.values() for one in own[-3:]), default=0.0)
     jitter = (UNSTEADY_JITTER_SECONDS if is_unsteady else JITTER_SECONDS) + slowest
-    peers = len(scrapes) - 1
-    return {m: peers_heard(own, peers, period, jitter) for m, own in recent.items() if own}
+    return {
+        member: peers_heard(own, scrapes.keys() - {member}, period, jitter)
+        for member, own in recent.items()
+        if own
+    }
 
 
 def _port_blocked(

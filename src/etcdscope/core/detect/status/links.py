@@ -323,7 +323,10 @@ def _short_of_peers(
     since: float,
 ) -> Iterator[str]:
     for member, own in scrapes.items():
-        states = [one.state for (_, receiver), one in directions.items() if receiver == member]
-        expected = sum(state in (LinkState.WORKING, LinkState.UNKNOWN) for state in states)
+        expected = [
+            sender
+            for (sender, receiver), one in directions.items()
+            if receiver == member and one.state in (LinkState.WORKING, LinkState.UNKNOWN)
+        ]
         if may_miss_keepalives([one for one in own if one.at >= since], expected, period):
             yield member

@@ -166,7 +166,18 @@ def settled(seen):
         pytest.param(cluster("bc cb", seconds=2.5), [], id="a keepalive more or less"),
         pytest.param(cluster("bc"), [], id="one end alone"),
         pytest.param(cluster(period=10.0), [], id="a raised read timeout"),
-        pytest.param(cluster(sizes={"b": 20, "c": 20}), [], id="smaller keepalives"),
+        *(
+            pytest.param(cluster(lost, versions=versions), cut, id=f"{name}, {lost or 'healthy'}")
+            for name, versions in {
+                "3.6": dict.fromkeys("abc", "3.6.18"),
+                "3.7": dict.fromkeys("abc", "3.7.5"),
+                "followers of 3.6": dict.fromkeys("bc", "3.6.18"),
+                "followers of 3.7": {"a": "3.6.18", "b": "3.7.5", "c": "3.7.5"},
+                "one follower of 3.7": {"a": "3.6.18", "b": "3.6.18", "c": "3.7.5"},
+            }.items()
+            for lost, cut in (("", []), ("bc cb", ["b>c"]))
+        ),
+        pytest.param(cluster(versions=dict.fromkeys("abc", "3.99.0")), [], id="a later series"),
     ],
 )
 def test_followers_that_miss_one_peers_keepalives_have_lost_each_other(seen, cut):
