@@ -209,6 +209,10 @@ test-etcd-live: $(VENV)/dev ## the campaigns of test-live on another etcd: ETCD=
 	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
 	$(PYTEST) -m live $(patsubst %,tests/system/live/test_%.py,faults network planned space operations tls write_latency)
 
+.PHONY: record-series
+record-series: $(VENV)/dev ## record the clusters that CI replays, of a series and mixed with the one before (as root): ETCD=3.7
+	$(BIN)/python -m tests.series.record $(or $(ETCD),$(error name a version, as in ETCD=3.7))
+
 .PHONY: dist
 dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/
 	rm -rf dist

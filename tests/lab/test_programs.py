@@ -215,6 +215,18 @@ def test_program_on_path_is_taken_where_its_own_version_fits(
 
 
 @pytest.mark.system
+def test_each_directory_on_path_can_have_another_series(tmp_path: Path) -> None:
+    for version in ("3.7.5", "3.6.18"):
+        (tmp_path / version).mkdir()
+        put(tmp_path / version / "etcd", says=f"etcd Version: {version}")
+    path = OnPath(f"{tmp_path}/3.7.5:{tmp_path}/3.6.18")
+
+    found = [path.get(ETCD, series, quiet).version for series in (None, "3.6", "3.7")]
+
+    assert found == ["3.7.5", "3.6.18", "3.7.5"]
+
+
+@pytest.mark.system
 def test_program_on_path_that_does_not_run_is_passed_over(tmp_path: Path) -> None:
     put(tmp_path / "etcd").write_text("#!/bin/sh\nexit 127\n")
 

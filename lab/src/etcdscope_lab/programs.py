@@ -16,6 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Protocol
 
@@ -159,13 +160,14 @@ class Finder:
 
 @dataclass(frozen=True)
 class OnPath:
-    """Installed programs."""
+    """Installed programs. Each directory of PATH may have another series."""
 
     path: str | None = None
 
     def get(self, recipe: ProgramRecipe, series: str | None, _say: Report) -> Program | None:
-        for name in dict.fromkeys((recipe.name, recipe.file)):
-            found = shutil.which(name, path=self.path)
+        folders = os.get_exec_path({"PATH": self.path} if self.path else None)
+        for name, folder in product(dict.fromkeys((recipe.name, recipe.file)), folders):
+            found = shutil.which(name, path=folder)
             version = version_of(found, recipe) if found else None
             if found and version is not None and in_series(version, series):
                 return Program((found,), version)
