@@ -15,11 +15,13 @@ class FollowerLinks(Struct, frozen=True):
     ``cut``: neither end receives from the other.
     ``suspect``: one end receives from too few peers, and this link may be the reason.
     ``unseen``: the link could not be measured.
+    ``overruled``: it was one of those, and a person has said that it works.
     """
 
     cut: frozenset[Link] = frozenset()
     suspect: frozenset[Link] = frozenset()
     unseen: frozenset[Link] = frozenset()
+    overruled: frozenset[Link] = frozenset()
 
     @property
     def broken(self) -> frozenset[Link]:

@@ -46,6 +46,14 @@ UnknownDiskSpace = Annotated[
     ),
 ]
 Observe = Annotated[str, Parameter(help="How long to measure disk latency before making the plan.")]
+OverruleLink = Annotated[
+    tuple[str, ...],
+    Parameter(
+        help="Two members, as in m2,m3, that you know to reach each other although the measurement"
+        " does not show it. Repeatable.",
+        negative="",
+    ),
+]
 
 
 @Parameter(name="*", group=Group("Execution", sort_key=6))
@@ -77,6 +85,7 @@ def defrag(
     pause: Pause = "5s",
     allow_unsafe_version: UnsafeVersion = False,
     allow_unknown_disk_space: UnknownDiskSpace = False,
+    overrule_link: OverruleLink = (),
     flags: ExecutionFlags = ExecutionFlags(),
     cluster: Cluster = Cluster(),
     output: Output = Output(),
@@ -95,7 +104,12 @@ def defrag(
         min_free_bytes=None if min_free is None else parse_size(min_free, "--min-free"),
         waived=_waived(unsafe_version=allow_unsafe_version, unknown_disk=allow_unknown_disk_space),
     )
-    request = OperationRequest("defrag", policy=policy, pause=_seconds(pause, "--pause"))
+    request = OperationRequest(
+        "defrag",
+        policy=policy,
+        pause=_seconds(pause, "--pause"),
+        overruled_links=_links(overrule_link),
+    )
     return _operate(request, flags, cluster, output)
 
 
@@ -106,6 +120,7 @@ def move_leader(
     /,
     *,
     observe: Observe = "7s",
+    overrule_link: OverruleLink = (),
     flags: ExecutionFlags = ExecutionFlags(),
     cluster: Cluster = Cluster(),
     output: Output = Output(),
@@ -115,7 +130,10 @@ def move_leader(
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """
     request = OperationRequest(
-        "move-leader", _member(member), observe=_seconds(observe, "--observe")
+        "move-leader",
+        _member(member),
+        observe=_seconds(observe, "--observe"),
+        overruled_links=_links(overrule_link),
     )
     return _operate(request, flags, cluster, output)
 
@@ -160,6 +178,7 @@ def fix(
     ] = False,
     allow_unsafe_version: UnsafeVersion = False,
     allow_unknown_disk_space: UnknownDiskSpace = False,
+    overrule_link: OverruleLink = (),
     flags: ExecutionFlags = ExecutionFlags(),
     cluster: Cluster = Cluster(),
     output: Output = Output(),
@@ -188,6 +207,7 @@ def fix(
         pause=_seconds(pause, "--pause"),
         snapshot_directory=str(expand_path(snapshot_dir).absolute()) if snapshot_dir else "",
         allow_no_snapshot=allow_no_snapshot,
+        overruled_links=_links(overrule_link),
     )
     return _operate(request, flags, cluster, output)
 
@@ -207,6 +227,7 @@ def ok_to_stop(
             negative="",
         ),
     ] = False,
+    overrule_link: OverruleLink = (),
     json: Json = False,
     cluster: Cluster = Cluster(),
     output: Output = Output(),
@@ -225,9 +246,11 @@ def ok_to_stop(
     from etcdscope.tools.operations.text import paragraph
 
     seconds, dialog = _seconds(wait, "--wait"), TerminalDialog(output.color, json=json)
-    settings = _settings(cluster, output)
+    overruled, settings = _links(overrule_link), _settings(cluster, output)
     result = run(
-        operating.ok_to_stop(settings, base_url(member), seconds, dialog.waiting, strict=strict)
+        operating.ok_to_stop(
+            settings, base_url(member), seconds, dialog.waiting, strict=strict, overruled=overruled
+        )
     )
     if json:
         write_json(operation_object("ok-to-stop", result))
@@ -269,6 +292,17 @@ def _settings(cluster: Cluster, output: Output) -> "Settings":
 def _member(name: str | None) -> str | None:
     """A member can be named by its URL."""
     return name and base_url(name)
+
+
+def _links(texts: tuple[str, ...]) -> tuple[tuple[str, str], ...]:
+    pairs = []
+    for text in texts:
+        match [name.strip() for name in text.split(",")]:
+            case [one, other] if one and other:
+                pairs.append((base_url(one), base_url(other)))
+            case _:
+                raise SettingsError(f"--overrule-link {text}: name two members, as in m2,m3.")
+    return tuple(pairs)
 
 
 def _seconds(text: str, flag: str) -> float:

@@ -1,7 +1,7 @@
 """`defrag`, `move-leader` and `fix`: diagnose, show the plan, ask, and execute it."""
 
 from asyncio import gather
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
@@ -12,7 +12,7 @@ from etcdscope.clients.kubernetes.errors import KubernetesError
 from etcdscope.core.detect.facts.restart import awaits_next_start
 from etcdscope.core.runbooks.fix import ABOUT_SPACE, QUOTA_EXHAUSTED, plan_fix, plan_member_fix
 from etcdscope.core.runbooks.leadership import plan_leader_move
-from etcdscope.core.runbooks.preconditions import Readiness, evaluate, fills_quota
+from etcdscope.core.runbooks.preconditions import Readiness, assess, evaluate, fills_quota
 from etcdscope.core.runbooks.render import render
 from etcdscope.core.runbooks.space import (
     filled_by_live_data,
@@ -62,6 +62,12 @@ from etcdscope.tools.operations.link_probe import with_links
 from etcdscope.tools.operations.local_files import with_local_files
 from etcdscope.tools.operations.member_names import find_member
 from etcdscope.tools.operations.ok_to_stop import wait_until_ok
+from etcdscope.tools.operations.overruled_links import (
+    how_to_overrule,
+    named_links,
+    overrule,
+    risks_of,
+)
 from etcdscope.tools.operations.results import (
     NEEDS_ROOT,
     OperationRequest,
@@ -100,7 +106,13 @@ async def operate(
 
 
 async def ok_to_stop(
-    settings: Settings, member: str, wait: float, waiting: Callable[[str], None], *, strict: bool
+    settings: Settings,
+    member: str,
+    wait: float,
+    waiting: Callable[[str], None],
+    *,
+    strict: bool,
+    overruled: Collection[tuple[str, str]] = (),
 ) -> OperationResult:
     clock = SystemClock()
 
@@ -120,7 +132,14 @@ async def ok_to_stop(
             return with_links(cluster, links, measured_in=before)
 
         result = await wait_until_ok(
-            member, observe, examine, clock, seconds=wait, strict=strict, waiting=waiting
+            member,
+            observe,
+            examine,
+            clock,
+            seconds=wait,
+            strict=strict,
+            waiting=waiting,
+            overruled=overruled,
         )
     return replace(result, summary=session.connection.repeated_in(with_rule(result.summary)))
 
@@ -163,7 +182,12 @@ class _Run:
     async def _plan_and_execute(self) -> OperationResult:
         first = await self._observe()
         member_id = "" if (name := self.request.member) is None else find_member(first, name).id
+        overruled = named_links(first, self.request.overruled_links)
         background = await self._diagnose(first)
+        planner = self._planner(first, member_id, background)
+        passes = partial(self._passes, planner)
+        links = overrule(background.added_to(first), overruled, passes).links
+        background = replace(background, links=links)
 
         async def observe() -> ClusterState:
             return background.added_to(await self._observe())
@@ -171,7 +195,7 @@ class _Run:
         executor = PlanExecutor(
             observe=observe,
             admins=lambda member: self.session.admin(member.endpoint, member.id),
-            planner=self._planner(first, member_id, background),
+            planner=planner,
             clock=self.clock,
             listener=self.dialog,
             policy=self.request.policy,
@@ -179,6 +203,9 @@ class _Run:
             pause=self.request.pause,
         )
         planned = self._planned(*await executor.prepare(), background)
+        if planned.status is OperationStatus.REFUSED:
+            advice = how_to_overrule(planned.cluster, passes)
+            planned = replace(planned, summary=f"{planned.summary} {advice}".strip())
         keeper = HistoryKeeper(self.settings, self.request, self.dialog, self.session, self.clock)
         if self._fixes_cluster:
             planned = await keeper.with_earlier_snapshot(planned)
@@ -268,6 +295,10 @@ class _Run:
             return lambda cluster, _: plan_member_fix(cluster, member_id)
         return partial(plan_fix, causes=background.causes)
 
+    def _passes(self, planner: Planner, cluster: ClusterState) -> bool:
+        plan, waived = planner(cluster, self.request.policy), self.request.policy.waived
+        return not plan.refusal and bool(assess(plan.actions, cluster, waived).holds)
+
     def _planned(
         self, cluster: ClusterState, plan: Plan, readiness: Readiness, background: Background
     ) -> OperationResult:
@@ -288,14 +319,13 @@ class _Run:
             status, summary = OperationStatus.UNKNOWN, background.doubt
         else:
             status, summary = OperationStatus.NOTHING_TO_DO, ""
+        risks = (*risks_of(plan, cluster), *background.warnings)
         too_many_keys = filled_by_live_data(cluster) and not sufficient_quota(cluster)
         return OperationResult(
             status,
             summary,
             cluster,
-            replace(
-                plan, warnings=(*plan.warnings, *background.warnings, *unchecked(plan, cluster))
-            ),
+            replace(plan, warnings=(*plan.warnings, *risks, *unchecked(plan, cluster))),
             () if plan.refusal else self._runbook(plan, cluster, background),
             keyspace=background.keyspace if too_many_keys else None,
             unresolved=unresolved,

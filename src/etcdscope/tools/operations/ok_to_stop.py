@@ -1,12 +1,15 @@
 """Decides whether a member may be stopped now, and will come back. Changes nothing."""
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from functools import partial
 from typing import Final
 
 from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.core.detect.facts.restart import files_of
 from etcdscope.core.runbooks.preconditions import Readiness, all_of, evaluate
 from etcdscope.model.cluster import quorum
+from etcdscope.model.knowledge.behaviours import KEEPALIVE_BYTES
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.links import Link, links_among
 from etcdscope.model.plan import ClusterState, MemberFacts, Plan, Precondition
 from etcdscope.model.protocols import Clock
@@ -14,6 +17,12 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.tools.operations.caveats import write_outage
 from etcdscope.tools.operations.member_names import find_member
+from etcdscope.tools.operations.overruled_links import (
+    how_to_overrule,
+    named_links,
+    overrule,
+    risk_of_stopping,
+)
 from etcdscope.tools.operations.results import OperationResult, OperationStatus
 
 POLL_SECONDS: Final = 1.0
@@ -22,7 +31,6 @@ EXAMINATION_PAUSE_SECONDS: Final = 10.0
 # A busy machine, or a member that has just returned, can leave a link undecided for a while.
 MAX_EXAMINATIONS: Final = 3
 _REQUIRED: Final = (Precondition.NO_CORRUPT_ALARM, Precondition.QUORUM_WITHOUT_MEMBER)
-_UNREADABLE: Final = "whether {} reach each other (that needs their metrics)"
 _USE_ROOT: Final = "Use --user with a user who has the root role."
 
 
@@ -35,6 +43,7 @@ async def wait_until_ok(
     seconds: float,
     strict: bool,
     waiting: Callable[[str], None],
+    overruled: Collection[tuple[str, str]] = (),
 ) -> OperationResult:
     """Return as soon as the answer is yes, and after ``seconds`` any answer.
 
@@ -47,6 +56,7 @@ async def wait_until_ok(
         try:
             cluster = await observe()
             result = may_stop(cluster, find_member(cluster, name))
+            decide = partial(_decided, name, named_links(cluster, overruled), strict=strict)
             at_best = _if_reads_succeed(cluster)
             # The only voter is always refused, but its owner still needs to know if it returns.
             is_alone = [m.up for m in cluster.voters] == [True]
@@ -55,7 +65,7 @@ async def wait_until_ok(
                 or may_stop(at_best, find_member(at_best, name)).status is OperationStatus.OK
             ):
                 pause = EXAMINATION_PAUSE_SECONDS
-                result = await _examined(name, at_best, examine, strict=strict, waiting=waiting)
+                result = await _examined(name, at_best, examine, decide, waiting)
         except EtcdError as error:
             result = OperationResult(OperationStatus.UNKNOWN, error.detail)
             if "permission denied" in error.code:  # some releases require root even for a status
@@ -76,20 +86,33 @@ async def _examined(
     name: str,
     cluster: ClusterState,
     examine: Callable[[ClusterState], Awaitable[ClusterState]],
-    *,
-    strict: bool,
+    decide: Callable[[ClusterState], OperationResult],
     waiting: Callable[[str], None],
 ) -> OperationResult:
     """Examine the cluster again while the answer depends on a link that is undecided."""
     for left in reversed(range(MAX_EXAMINATIONS)):
         cluster = await examine(cluster)
-        member = find_member(cluster, name)
-        result = may_stop(cluster, member, strict=strict)
-        ends = _ends_relied_on(cluster, member, _undecided(cluster))
+        result = decide(cluster)
+        ends = _ends_relied_on(
+            result.cluster, find_member(cluster, name), _undecided(result.cluster)
+        )
         if not (left and ends and result.status is OperationStatus.UNKNOWN):
             break
         waiting(f"Measuring the links between {ends} again.")
     return result
+
+
+def _decided(
+    name: str, overruled: frozenset[Link], cluster: ClusterState, *, strict: bool
+) -> OperationResult:
+    member = find_member(cluster, name)
+
+    def passes(state: ClusterState) -> bool:
+        return may_stop(state, member, strict=strict).status is OperationStatus.OK
+
+    cluster = overrule(cluster, overruled, passes)
+    result = may_stop(cluster, member, strict=strict)
+    return replace(result, summary=f"{result.summary} {how_to_overrule(cluster, passes)}".strip())
 
 
 def may_stop(
@@ -107,7 +130,7 @@ def may_stop(
         summary = f"Do not stop {member.label}. {doubt} Try again, or use --wait."
         return OperationResult(OperationStatus.UNKNOWN, summary, cluster)
     if strict and unseen:
-        summary = f"Do not stop {member.label}. Could not check {_UNREADABLE.format(unseen)}."
+        summary = f"Do not stop {member.label}. Could not check {_unmeasured(cluster, unseen)}."
         return OperationResult(OperationStatus.UNKNOWN, summary, cluster)
     remaining = cluster.voting.without(member.id)
     others = sorted(m.label for m in cluster.voters if m.id in remaining.working and m.sound)
@@ -154,7 +177,15 @@ def _ends_relied_on(cluster: ClusterState, member: MemberFacts, links: frozenset
     return join_with_and(sorted(m.label for m in cluster.voters if m.id in ends))
 
 
+def _unmeasured(cluster: ClusterState, ends: str) -> str:
+    versions = (m.version for m in cluster.members if m.version)
+    unknown = next((one for one in versions if not KEEPALIVE_BYTES.of(version_of(one))), None)
+    why = f"etcdscope does not know etcd {unknown}" if unknown else "that needs their metrics"
+    return f"whether {ends} reach each other ({why})"
+
+
 def _risks(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
+    yield from risk_of_stopping(cluster, member)
     if cluster.unresolved_names:
         yield (
             f"etcdscope cannot resolve {join_with_and(cluster.unresolved_names)}. If the members"
@@ -167,7 +198,7 @@ def _risks(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
 def _unchecked(cluster: ClusterState, member: MemberFacts, unseen_ends: str) -> Iterator[str]:
     """Yield what this access does not show, as parts of one sentence."""
     if unseen_ends:
-        yield _UNREADABLE.format(unseen_ends)
+        yield _unmeasured(cluster, unseen_ends)
     if cluster.data_agrees is None:
         yield "whether the members' data is equal"
     if member.up:

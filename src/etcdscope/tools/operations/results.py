@@ -15,6 +15,7 @@ class OperationRequest(Struct, frozen=True):
 
     ``quota_bytes`` applies to members that do not report their quota.
     ``snapshot_directory``: for the snapshot before a compaction; "" for the default one.
+    ``overruled_links``: pairs of names of members that the user knows to reach each other.
     """
 
     command: Literal["defrag", "move-leader", "fix"]
@@ -27,6 +28,7 @@ class OperationRequest(Struct, frozen=True):
     dry_run: bool = False
     snapshot_directory: str = ""
     allow_no_snapshot: bool = False
+    overruled_links: tuple[tuple[str, str], ...] = ()
 
 
 NEEDS_ROOT = "etcd denies the permission. Use --user with a user who has the root role."
