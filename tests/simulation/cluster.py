@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from tests.simulation.distance import Distance
 from tests.simulation.rights import User
+from tests.simulation.series import keepalive_bytes, message_share
 
 from etcdscope.model.cluster import Member, MemberList, Role
 from etcdscope.model.reading import Histogram, Value
@@ -33,6 +34,7 @@ REPLICATION_TIMEOUT_SECONDS, IDLE_STREAM_TIMEOUT_SECONDS = 9.0, 90.0
 PROBER_SECONDS = 30.0  # between two measurements of a peer's round-trip time
 REQUEST_TIMEOUT_SECONDS = 7.0
 # Bytes a second to one peer: from a leader, to a leader, and from a member that asks for votes.
+# These are the sizes of etcd 3.5.
 HEARTBEAT_BYTES, RESPONSE_BYTES, VOTE_BYTES = 800.0, 450.0, 49.0
 ENTRY_BYTES = 100.0
 # Under writes, a linearizable read waits for this many fsyncs of its member or of the leader.
@@ -254,11 +256,6 @@ class SimMember:
         return self.alive and self.closes_at is None and now >= self.ready_at
 
     @property
-    def keepalive_bytes(self) -> float:
-        """Return the size of one peer's two keepalives."""
-        return 40.0 if self.version.startswith("3.6") else 60.0
-
-    @property
     def election_timeout(self) -> float:
         """Return a timeout between 1 and 2 s. Real raft draws a new one for each election."""
         return 1.2 + 0.15 * (self.index % 6)
@@ -314,6 +311,7 @@ class SimCluster:
         index = len(self.members)
         member = SimMember(name, f"{0xA1 + index:x}", index)
         member.started_at = member.ready_at = -3600.0
+        member.version = max((one.version for one in self.listed), default=member.version)
         self.members[name] = member
         self.relist()
         return member
@@ -556,36 +554,39 @@ class SimCluster:
         cut = a.isolated or b.isolated or (self.cut and frozenset((a.id, b.id)) in self.cut)
         return running and not cut
 
-    def _keepalives(self, sender: SimMember, passed: float) -> int:
-        """Return how often the member's streams have had a keepalive in the last step."""
+    def _keepalive_bytes(self, sender: SimMember, counting: SimMember, passed: float) -> int:
+        """Return what a member counts for the sender's keepalives to one peer in the last step."""
         phase, period = 0.37 * sender.index, self.keepalive_seconds
-        return int((self.now + phase) / period) - int((self.now - passed + phase) / period)
+        beats = int((self.now + phase) / period) - int((self.now - passed + phase) / period)
+        return beats and beats * sum(keepalive_bytes(counting.version, sender.version))
 
     def _raft_bytes(self, sender: SimMember, receiver: SimMember) -> float:
         """Followers exchange only keepalives, unless one of them asks for votes."""
         if not sender.alive:
             return 0.0
+        share = message_share(sender.version)
         if sender.role is LEADER:
-            return HEARTBEAT_BYTES + ENTRY_BYTES * self.writes + receiver.conditions.bulk
+            return share * HEARTBEAT_BYTES + ENTRY_BYTES * self.writes + receiver.conditions.bulk
         if sender.role is Role.PRE_CANDIDATE:
-            return VOTE_BYTES
+            return share * VOTE_BYTES
         replies = sender.lead == receiver.id and self.connected(sender, receiver)
-        return RESPONSE_BYTES if replies else 0.0
+        return share * RESPONSE_BYTES if replies else 0.0
 
     def _count_sent(self, a: SimMember, b: SimMember, passed: float) -> None:
-        octets = self._keepalives(a, passed) * a.keepalive_bytes + self._raft_bytes(a, b) * passed
+        octets = self._keepalive_bytes(a, a, passed) + self._raft_bytes(a, b) * passed
         a.counters.sent[b.id] = a.counters.sent.get(b.id, 0.0) + octets
 
     def _count_received(self, a: SimMember, b: SimMember, passed: float) -> None:
         counters = a.counters
-        counters.keepalives += self._keepalives(b, passed) * a.keepalive_bytes
+        counters.keepalives += self._keepalive_bytes(b, a, passed)
         if b.alive:
             if a.alive and int(self.now / PROBER_SECONDS) != int(
                 (self.now - passed) / PROBER_SECONDS
             ):
                 counters.rtts.setdefault(b.id, Counted()).add(b.conditions.claims, 1.0)
             if b.role in (LEADER, Role.PRE_CANDIDATE) or (a.role is LEADER and a.alive):
-                entries = HEARTBEAT_BYTES + ENTRY_BYTES * self.writes
+                heartbeats = message_share(a.version, b.version) * HEARTBEAT_BYTES
+                entries = heartbeats + ENTRY_BYTES * self.writes
                 counters.received[b.id] = counters.received.get(b.id, 0.0) + entries * passed
 
     def replicates_to(self, leader: SimMember, peer: SimMember) -> bool:

@@ -8,7 +8,7 @@ from tests.simulation.pages import is_planned
 from tests.simulation.rules import faults_that_must_page
 from tests.simulation.run import Run
 from tests.simulation.scenario import Scenario
-from tests.simulation.seeds import scenario_of
+from tests.simulation.seeds import QUOTA_0, scenario_of
 from tests.simulation.truth import Kind, Lack, Truth
 from tests.simulation.verbs import happen
 from tests.simulation.world import World
@@ -47,7 +47,8 @@ def _fault_features(run: Run) -> Iterator[str]:
         yield from _lack_features(truth)
         return
     yield from (f"lasting {kind}" for kind in lasting)
-    if Kind.NEARLY_FULL in lasting and any(event.verb == "runs" for event in run.scenario.events):
+    lacks_quota = any(str(event).endswith(QUOTA_0) for event in run.scenario.events)
+    if Kind.NEARLY_FULL in lasting and lacks_quota:
         yield "nearly-full without a quota in Status"
     if truth.faults and all(is_planned(fault, truth) for fault in truth.faults):
         yield "only planned work"

@@ -8,6 +8,7 @@ from tests.simulation.kubernetes_seeds import with_kubernetes
 from tests.simulation.lag_seeds import with_lag
 from tests.simulation.pages import SHUTDOWN_GRACE_SECONDS
 from tests.simulation.scenario import Scenario, parse
+from tests.simulation.series import with_series
 from tests.simulation.world import LOOPBACK_URL
 
 from etcdscope.model.records import replace
@@ -265,8 +266,9 @@ LACKS = (
 
 def scenario_of(seed: int) -> Scenario:
     if seed >= link_seeds.FIRST_SEED:
-        return link_seeds.scenario_of(seed)
-    return with_hosts(with_lag(with_kubernetes(etcd_scenario_of(seed), seed), seed), seed)
+        return with_series(link_seeds.scenario_of(seed), seed)
+    drawn = with_hosts(with_lag(with_kubernetes(etcd_scenario_of(seed), seed), seed), seed)
+    return with_series(drawn, seed)
 
 
 def with_hosts(scenario: Scenario, seed: int) -> Scenario:

@@ -3,27 +3,13 @@
 from math import floor, inf
 from random import Random
 
+from tests.simulation.series import keepalive_bytes
+
 from etcdscope.core.detect.facts.arrivals import SHORTEST_PERIOD_SECONDS, Traffic
 from etcdscope.core.detect.facts.keepalive_sizes import keepalive_sizes
 from etcdscope.model.knowledge.version import version_of
 
 HEARTBEAT_BYTES = 470
-# As measured on real members: the bytes of a keepalive on each of the two streams from a sender, by
-# the series of the receiver and of the sender. Any other is counted like one from the same series.
-KEEPALIVE_BYTES = {
-    ("3.4", "3.4"): (30, 30),
-    ("3.5", "3.5"): (30, 30),
-    ("3.6", "3.6"): (20, 20),
-    ("3.6", "3.5"): (32, 20),
-    ("3.7", "3.7"): (2, 2),
-    ("3.7", "3.6"): (20, 2),
-}
-
-
-def keepalive_bytes(receiver, sender):
-    """Take two versions. A series that nobody has measured has a size that nobody expects."""
-    own = KEEPALIVE_BYTES.get((receiver[:3], receiver[:3]), (1, 1))
-    return KEEPALIVE_BYTES.get((receiver[:3], sender[:3]), own)
 
 
 def scrapes(
