@@ -59,9 +59,9 @@ jobs:
       matrix:
         include:
           - { etcd: 3.4.42, python: "3.11" }
-          - { etcd: 3.5.33, python: "3.12" }
-          - { etcd: 3.6.14, python: "3.13" }
-          - { etcd: 3.7.1, python: "3.14" }
+          - { etcd: 3.5.37, python: "3.12" }
+          - { etcd: 3.6.18, python: "3.13" }
+          - { etcd: 3.7.5, python: "3.14" }
     container:
       image: python:${{ matrix.python }}-bookworm
       options: --privileged --init --cgroupns=host --shm-size=8g

@@ -60,7 +60,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        etcd: [3.4.42, 3.5.33, 3.6.14, 3.7.1]
+        etcd: [3.4.42, 3.5.37, 3.6.18, 3.7.5]
     container:
       image: python:3.11-bookworm
       options: --privileged --init --cgroupns=host --shm-size=8g

@@ -22,6 +22,7 @@ from bench.beside_prometheus.run import say
 from bench.faults.overlap.trial import OWN_PROCESSES, memory_directory, stop_group
 from bench.impact.trial import stand_of
 from bench.monitors import ETCDSCOPE
+from tests.deadline import until
 from tests.series.situations import RECORDED, SITUATIONS, series_before, situations_of, upgrade_to
 
 from etcdscope_lab.children import spawn
@@ -29,7 +30,7 @@ from etcdscope_lab.cluster import Lab, LabError, LabSpec, LoadSpec
 from etcdscope_lab.faults.neighbours import beside
 
 # By then the agent has measured the links, and polls at its usual pace.
-WARM_SECONDS = 25.0
+WARM_SECONDS = 22.0
 
 
 @asynccontextmanager
@@ -68,6 +69,7 @@ async def record(cluster, name, scratch):
         argv = (*prefix, ETCDSCOPE, "watch", *flags, "--record", str(recording))
         agent = await spawn(argv, lab_id=lab.lab_id, log=scratch / "agent.log")
         try:
+            await until(lambda: recording.exists() or agent.returncode is not None)
             await asyncio.sleep(WARM_SECONDS)
             onset = await row.begin(lab)
             await asyncio.sleep(situation.seconds)

@@ -61,7 +61,7 @@ SITUATIONS = {
     "isolated": Situation(FAULTS["isolated"], "member-isolated"),
     "quorum-lost": Situation(FAULTS["quorum-lost"], "quorum-lost"),
     "slow-disk": Situation(FAULTS["slow-disk"], "wal-fsync-slow"),
-    "neighbour": Situation(FAULTS["neighbour"], "wal-fsync-slow", 40.0),
+    "neighbour": Situation(FAULTS["neighbour"], "disk-shared", 40.0),
     "slow-network": Situation(FAULTS["slow-network"], "link-slow", 30.0),
     "packet-loss": Situation(FAULTS["packet-loss"], "link-lossy", 60.0),
     # Nothing shows a lack of CPU without the member's host.

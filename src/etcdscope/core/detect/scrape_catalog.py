@@ -116,7 +116,7 @@ _UNCHANGED: Final = (
 )
 # The signals that the evaluations read from scrapes, beyond their detectors' declared ``needs``.
 _ALSO_NEEDS: Final = {
-    hang.disk_hung.id: (signals.WAL_FSYNC,),
+    hang.disk_hung.id: (signals.WAL_FSYNC, signals.VERSION),
     split.split_brain.id: (signals.IS_LEADER,),
     leadership.leader_changed.id: (signals.LEADER_CHANGES,),
     leadership.leader_flapping.id: (signals.LEADER_CHANGES,),
@@ -124,7 +124,7 @@ _ALSO_NEEDS: Final = {
     planned.member_stopped.id: (signals.PROCESS_START,),
     space.quota_exhausted.id: (signals.DB_BYTES, signals.QUOTA_BYTES),
     descriptors.file_descriptors_exhausted.id: (signals.FDS_LIMIT,),
-    cuts.link_one_way.id: (signals.PEER_RECEIVED_BYTES,),
+    cuts.link_one_way.id: (signals.PEER_RECEIVED_BYTES, signals.VERSION),
     isolation.member_unreachable.id: (signals.PEER_RECEIVED_BYTES,),
     versions.version_known_bad.id: (signals.VERSION,),
     versions.version_skew.id: (signals.VERSION,),

@@ -1,4 +1,4 @@
-"""A person overrules a link that is really cut, and gets exactly what the command said was risked."""
+"""A person overrules a link that is really cut, and gets what the command said was risked."""
 
 import asyncio
 
