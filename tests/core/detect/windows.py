@@ -14,9 +14,12 @@ from etcdscope.model.signal import (
     DB_BYTES,
     GRPC_HANDLED,
     LOOP_LAG,
+    PEER_RECEIVED_BYTES,
+    PEER_SENT_BYTES,
     QUOTA_BYTES,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
+    VERSION,
     Signal,
 )
 from etcdscope.model.source import SourceName
@@ -99,11 +102,18 @@ def window(
                 key: Columns.of(one) for key, one in _by_key(reported, every).items()
             }
             for member, by_signal in (seen or {}).items()
-            for signal, reported in by_signal.items()
+            for signal, reported in _with_version(by_signal).items()
         },
         targets={(look.source, look.endpoint): look for look in (*usual, *targets)},
         members=listed,
         endpoints={url: m.id for m in listed for url in m.client_urls},
+    )
+
+
+def _with_version(seen: Signals) -> Signals:
+    """A member whose byte counters are read also shows its version, on which they depend."""
+    return (
+        {VERSION: "3.5.30"} | seen if seen.keys() & {PEER_SENT_BYTES, PEER_RECEIVED_BYTES} else seen
     )
 
 

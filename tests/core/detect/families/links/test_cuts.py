@@ -22,6 +22,7 @@ from etcdscope.model.signal import (
     RAFT_COMMIT,
     RAFT_LEAD,
     RAFT_STATE,
+    VERSION,
 )
 
 SECONDS = 30
@@ -47,6 +48,7 @@ def cluster(lost="", *, seconds=10.0, members="abc", leaderless="", leader="a", 
             PEER_SENT_BYTES: {peer: ago(*points) for peer, points in sent.items()},
             RAFT_LEAD: [leader] * (2 * SECONDS - lacking) + [""] * lacking,
             RAFT_STATE: role,
+            VERSION: kw.get("versions", {}).get(member, "3.5.30"),
         } | (more or {}).get(member, {})
     return window(seen, members=" ".join(members))
 
