@@ -508,7 +508,7 @@ def _called(found: Any) -> None:
         members = answers.membership(found, linearizable=True).list
         taken(_reading(SourceName.MEMBERS, Observation(MEMBER_LIST, members)))
     else:
-        hashed = answers.hash_kv(found, (3, 6))
+        hashed = answers.hash_kv(found, (3, 6, 0))
         taken(_reading(SourceName.HASHES, Observation(HASHED, float(hashed.hash))))
 
 

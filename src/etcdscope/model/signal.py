@@ -12,6 +12,11 @@ from functools import partial
 from operator import attrgetter
 from typing import Any
 
+from etcdscope.model.knowledge.behaviours import (
+    STATUS_HAS_PROGRESS,
+    STATUS_HAS_QUOTA,
+    TIMES_APPLIES,
+)
 from etcdscope.model.source import SourceName
 
 
@@ -133,14 +138,17 @@ _status_or_metric = partial(_status, fallbacks=(SourceName.METRICS,))
 _status_or_alarms = partial(_status, fallbacks=(SourceName.ALARMS,))
 CLUSTER_ID = _status(WORD, "cluster_id")
 VERSION = _status_or_metric(WORD, "version")
-DOWNGRADE_TARGET = _status(WORD, "downgrade_target", first=(3, 6, 0))
+DOWNGRADE_TARGET = _status(WORD, "downgrade_target", first=STATUS_HAS_QUOTA.first_after())
 LEADER = _status(WORD, "leader")
 APPLIED_TERM = _status(NUMBER, "applied_term")
 COMMITTED_INDEX = _status_or_metric(
     ENTRIES, "committed_index", scraped=("etcd_server_proposals_committed_total",)
 )
 APPLIED_INDEX = _status_or_metric(
-    ENTRIES, "applied_index", first=(3, 4, 0), scraped=("etcd_server_proposals_applied_total",)
+    ENTRIES,
+    "applied_index",
+    first=STATUS_HAS_PROGRESS.first_after(),
+    scraped=("etcd_server_proposals_applied_total",),
 )
 # No fallback: members are compared by revision and index, which a scrape reads at different times.
 REVISION = _status(NUMBER, "revision", scraped=("etcd_debugging_mvcc_current_revision",))
@@ -154,10 +162,12 @@ DB_IN_USE_BYTES = _status_or_metric(
     BYTES,
     "db_in_use_bytes",
     keep=RETENTION_15M_SECONDS,
-    first=(3, 4, 0),
+    first=STATUS_HAS_PROGRESS.first_after(),
     scraped=("etcd_mvcc_db_total_size_in_use_in_bytes",),
 )
-IS_LEARNER = _status(FLAG, "is_learner", first=(3, 4, 0), scraped=("etcd_server_is_learner",))
+IS_LEARNER = _status(
+    FLAG, "is_learner", first=STATUS_HAS_PROGRESS.first_after(), scraped=("etcd_server_is_learner",)
+)
 STATUS_ERRORS = _status_or_alarms(FACT, "status_errors")
 STATUS_SECONDS = _status(SECONDS, "status_seconds")
 STATUS_DENIED = _status(WORD, "status_denied")
@@ -310,7 +320,10 @@ LEASES_RENEWED = _counter(
     "leases_renewed", "etcd_debugging_lease_renewed_total", keep=320.0, direct_only=True
 )
 TXN_APPLIES = _durations(
-    "txn_applies", "etcd_server_apply_duration_seconds", where=(("op", "Txn"),), first=(3, 5, 0)
+    "txn_applies",
+    "etcd_server_apply_duration_seconds",
+    where=(("op", "Txn"),),
+    first=TIMES_APPLIES.first_after(),
 )
 
 
@@ -325,7 +338,7 @@ COMPACTIONS_REQUESTED = _direct_counter(
     "compactions_requested",
     "etcd_server_apply_duration_seconds_count",
     where=(("op", "Compaction"), ("success", "true")),
-    first=(3, 5, 0),
+    first=TIMES_APPLIES.first_after(),
 )
 COMPACTIONS_BEGUN = _direct_counter(
     "compactions_begun", "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count"

@@ -9,6 +9,7 @@ from google.protobuf.json_format import ParseDict
 
 from etcdscope.clients.etcd import answers
 from etcdscope.clients.etcd.proto import Message, message
+from etcdscope.model.knowledge.version import version_of
 
 RECORDED = Path(__file__).parents[2] / "recorded" / "grpc"
 VERSIONS = ["3.4.23", "3.5.30", "3.6.14", "3.7.1"]
@@ -87,7 +88,7 @@ def test_members_are_read(version: str) -> None:
 def test_hashes_are_read(version: str) -> None:
     reported = recorded(version, "endpoint-hashkv")[0]["HashKV"]
 
-    read = answers.hash_kv(as_message("HashKVResponse", reported), answers.version_of(version))
+    read = answers.hash_kv(as_message("HashKVResponse", reported), version_of(version))
 
     assert read.hash == reported["hash"]
     assert read.compact_revision == reported["compact_revision"]

@@ -24,13 +24,14 @@ from etcdscope.core.detect.facts.deletions import (
     last_deletion,
     resumed_drop,
 )
+from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.families.database.deletions import description_in, keys_deleted
 from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Incident
-from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.knowledge.behaviours import KEYS_ONLY_HAS_LEASES
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Observation, Reading
-from etcdscope.model.signal import COMPACT_REVISION, KEY_DELETION, KEYS, VERSION
+from etcdscope.model.signal import COMPACT_REVISION, KEY_DELETION, KEYS
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import (
@@ -53,8 +54,6 @@ _PAUSE_SECONDS: Final = 4.0
 _FURTHER_LOSS_RATIO: Final = 0.02
 # A recovery does not restore every key: `undelete` skips some, and controllers recreate fewer.
 _RECOVERED_RATIO: Final = 0.8
-# From this version on, the response to a keys-only Range has no lease ids.
-_OMITS_LEASES_SINCE_VERSION: Final = (3, 7, 0)
 _NO_CONNECTION_REASON: Final = "etcdscope has no direct connection to etcd."
 
 
@@ -198,8 +197,7 @@ class DeletionSource:
         if self._connect is None or not (endpoint := follower or window.polled_url(drop.member)):
             return drop.without_leases(_NO_CONNECTION_REASON)
         member = window.endpoints.get(endpoint, drop.member)
-        version = version_of(window.string(member, VERSION, within=VERSION.keep))
-        keys_only = version is None or version < _OMITS_LEASES_SINCE_VERSION
+        keys_only = holds(window, member, KEYS_ONLY_HAS_LEASES)
         fillers = filler_prefixes(window, drop)
         comparison = partial(KeyComparison, clock=self._clock, keys_only=keys_only, fillers=fillers)
         async with self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client:

@@ -7,12 +7,13 @@ from typing import Protocol
 
 from etcdscope.agent.sources.backoff import Backoff
 from etcdscope.agent.sources.poll import Poll
-from etcdscope.clients.etcd.answers import Membership, ResponseHeader, version_of
+from etcdscope.clients.etcd.answers import Membership, ResponseHeader
 from etcdscope.clients.etcd.client import MemberProfile
 from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.clients.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.clients.net.deadline import Deadline
 from etcdscope.model.cluster import MemberList
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
@@ -120,6 +121,6 @@ def member_profile(window: Window, endpoint: str) -> MemberProfile:
     member = window.member(window.endpoints.get(endpoint, ""))
     if member is None:
         return MemberProfile()
-    version = window.string(member.id, VERSION, within=VERSION.keep)
+    version = version_of(window.string(member.id, VERSION, within=VERSION.keep))
     promoted = member.is_learner and window.number(member.id, IS_LEARNER) == 0
-    return MemberProfile(member.is_learner and not promoted, version_of(version or ""))
+    return MemberProfile(member.is_learner and not promoted, version)

@@ -4,14 +4,17 @@ Ids are hex without leading zeros, sizes are bytes. A missing number is 0 in pro
 member's version does not have the field: then it is None.
 """
 
-import re
-
 from msgspec import Struct
 
 from etcdscope.clients.etcd.proto import Message
 from etcdscope.model.cluster import Alarm, Member, MemberList
+from etcdscope.model.knowledge.behaviours import (
+    HASH_NAMES_REVISION,
+    STATUS_HAS_PROGRESS,
+    STATUS_HAS_QUOTA,
+)
+from etcdscope.model.knowledge.version import Version, version_of
 
-_VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})")
 _ALARM_TYPES = {1: "NOSPACE", 2: "CORRUPT"}
 
 
@@ -72,12 +75,6 @@ class HashKV(Struct, frozen=True):
     hash_revision: int | None
 
 
-def version_of(text: str) -> tuple[int, int]:
-    """Return major and minor version, (0, 0) for other text."""
-    match = _VERSION.match(text)
-    return (int(match[1]), int(match[2])) if match else (0, 0)
-
-
 def hex_id(number: int) -> str:
     """Return an id as etcd prints it, "" for 0."""
     return f"{number:x}" if number else ""
@@ -92,20 +89,21 @@ def header(message: Message) -> ResponseHeader:
 
 def status(message: Message, transport: str = "grpc", password_withheld: str = "") -> Status:
     response_header, version = header(message), version_of(message.version)
+    has_progress = STATUS_HAS_PROGRESS.holds_for(version)
     return Status(
         cluster_id=response_header.cluster_id,
         member_id=response_header.member_id,
         revision=response_header.revision,
         version=message.version,
         db_bytes=message.dbSize,
-        db_in_use_bytes=message.dbSizeInUse if version >= (3, 4) else None,
+        db_in_use_bytes=message.dbSizeInUse if has_progress else None,
         leader=hex_id(message.leader),
         raft_index=message.raftIndex,
-        raft_applied_index=message.raftAppliedIndex if version >= (3, 4) else None,
+        raft_applied_index=message.raftAppliedIndex if has_progress else None,
         raft_term=message.raftTerm,
         is_learner=message.isLearner,
         errors=tuple(message.errors),
-        db_quota=message.dbSizeQuota if version >= (3, 6) else None,
+        db_quota=message.dbSizeQuota if STATUS_HAS_QUOTA.holds_for(version) else None,
         storage_version=message.storageVersion,
         downgrade_to=message.downgradeInfo.targetVersion if message.downgradeInfo.enabled else "",
         transport=transport,
@@ -128,6 +126,6 @@ def alarms(message: Message) -> tuple[Alarm, ...]:
     )
 
 
-def hash_kv(message: Message, version: tuple[int, int]) -> HashKV:
-    hash_revision = message.hash_revision if version >= (3, 6) else None
+def hash_kv(message: Message, version: Version | None) -> HashKV:
+    hash_revision = message.hash_revision if HASH_NAMES_REVISION.holds_for(version) else None
     return HashKV(header(message), message.hash, message.compact_revision, hash_revision)

@@ -21,6 +21,8 @@ from etcdscope.clients.etcd.proto import Message
 from etcdscope.clients.etcd.settings import Security
 from etcdscope.clients.net.endpoint import parse_endpoint
 from etcdscope.model.cluster import Alarm
+from etcdscope.model.knowledge.behaviours import LINEARIZABLE_MEMBER_LIST
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.reading import Failure
 
 _NO_SECURITY = Security()
@@ -28,19 +30,18 @@ _NO_SECURITY = Security()
 MAX_MEMBERS = 32
 # A status takes about 100 bytes, plus 100 per alarm. The agent keeps hundreds of them in memory.
 _MAX_STATUS_BYTES = 8 << 10
-_LINEARIZABLE_LIST_SINCE = (3, 5)
 _NOT_FOR_LEARNERS = "etcdserver: rpc not supported for learner"
 
 
 class MemberProfile(Struct, frozen=True):
-    """What others know about the member behind an endpoint. An unknown version is (0, 0)."""
+    """What others know about the member behind an endpoint."""
 
     is_learner: bool = False
-    version: tuple[int, int] = (0, 0)
+    version: Version | None = None
 
     @property
     def has_linearizable_list(self) -> bool:
-        return self.version >= _LINEARIZABLE_LIST_SINCE and not self.is_learner
+        return LINEARIZABLE_MEMBER_LIST.holds_for(self.version) and not self.is_learner
 
 
 class RpcTransport(Protocol):
@@ -92,7 +93,7 @@ class EtcdClient:
         self._profile = profile
         self._status_denied = False
         self._is_proxy = False
-        self._version: tuple[int, int] | None = None
+        self._version: Version | None = None
 
     @property
     def transport(self) -> str:
@@ -114,13 +115,13 @@ class EtcdClient:
         if response.ByteSize() > _MAX_STATUS_BYTES:
             raise self._too_large_error(f"a status of {response.ByteSize()} bytes")
         status = answers.status(response, self.transport, self._call.withheld)
-        self._version = answers.version_of(status.version)
+        self._version = version_of(status.version)
         return status
 
     async def membership(self, linearizable: bool = False) -> Membership:
         """Return the member list as this member sees it, or as a quorum does (since 3.5)."""
         self._refuse_learner()
-        confirmed = linearizable and await self._known_version() >= _LINEARIZABLE_LIST_SINCE
+        confirmed = linearizable and LINEARIZABLE_MEMBER_LIST.holds_for(await self._known_version())
         response = await self._call.unary("Cluster", "MemberList", linearizable=confirmed)
         # The gRPC proxy lists itself, without an id and peer URLs, and without a header.
         is_member = response.header.member_id or any(
@@ -149,7 +150,7 @@ class EtcdClient:
                 raise of.mismatch(header, self.endpoint.address)
         return answers.hash_kv(response, version)
 
-    async def _known_version(self) -> tuple[int, int]:
+    async def _known_version(self) -> Version | None:
         if self._version is None and not self._status_denied:
             try:
                 await self.status()

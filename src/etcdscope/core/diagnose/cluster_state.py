@@ -10,12 +10,12 @@ from etcdscope.core.detect.facts.kubernetes_use import kubernetes_use, serves_ku
 from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.facts.locations import location_of, pid_of
 from etcdscope.core.detect.facts.place import detect_platform
-from etcdscope.core.detect.facts.replication import CATCH_UP_ENTRIES
 from etcdscope.core.detect.status.links import network
 from etcdscope.core.detect.status.voters import voters
 from etcdscope.core.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.incident import MemberState
+from etcdscope.model.knowledge.behaviours import CATCH_UP_ENTRIES
 from etcdscope.model.knowledge.place import CONTROL_PLANE_PLATFORMS
 from etcdscope.model.margin import FollowerLinks, Voting
 from etcdscope.model.plan import ClusterState, MemberFacts
@@ -119,7 +119,7 @@ def _health(window: Window, observed: MemberState) -> tuple[bool | None, bool | 
     """
     if observed.is_learner:
         lag = observed.lag_entries
-        return observed.reachable, None if lag is None else lag < CATCH_UP_ENTRIES
+        return observed.reachable, None if lag is None else lag < CATCH_UP_ENTRIES.constant
     voter_states = voters(window)
     if not observed.reachable:
         return False if observed.id in voter_states.unavailable else None, None

@@ -2,6 +2,8 @@
 
 from typing import Final
 
+from etcdscope.model.knowledge.behaviours import APPLY_BACKLOG_ENTRIES
+
 # Fractions of the limit. etcd itself warns at 80 % of its file descriptors.
 QUOTA_NEAR_SHARE: Final = 0.8
 DESCRIPTORS_NEAR_SHARE: Final = 0.8
@@ -13,9 +15,8 @@ SAME_DATA_SHARE: Final = 0.75
 # With the same data, a file this many times the size of another was not defragmented.
 UNEVEN_FILES_RATIO: Final = 2.0
 
-# Committed entries that are not applied. etcd refuses writes beyond
-# maxGapBetweenApplyAndCommitIndex (server/etcdserver/v3_server.go).
-APPLY_REFUSAL_ENTRIES: Final = 5000
+# Committed entries that are not applied. etcd refuses writes beyond so many.
+APPLY_REFUSAL_ENTRIES: Final = APPLY_BACKLOG_ENTRIES.constant
 APPLY_LAG_ENTRIES: Final = APPLY_REFUSAL_ENTRIES // 5
 
 MAX_VOTERS: Final = 7  # etcd's FAQ

@@ -3,7 +3,7 @@
 import re
 
 Version = tuple[int, int, int]
-_VERSION = re.compile(r"(\d+)\.(\d+)\.(\d+)")
+_VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 DEFAULT_QUOTA_BYTES = 2.0 * 1024**3  # the same in every version
 # The first version that can lose writes in a crash, and the one with the fix: etcd-io/etcd#13766.
 WRITE_LOSS_VERSION_RANGE = ((3, 5, 0), (3, 5, 3))
@@ -13,6 +13,14 @@ def version_of(text: str | None) -> Version | None:
     """Return (major, minor, patch), or None if the text does not start with a version."""
     match = _VERSION.match(text or "")
     return (int(match[1]), int(match[2]), int(match[3])) if match else None
+
+
+def version_text(version: Version) -> str:
+    return ".".join(map(str, version))
+
+
+def series_text(version: tuple[int, ...]) -> str:
+    return f"{version[0]}.{version[1]}"
 
 
 # From etcd's recovery guide: more revisions than a week of 1,500 writes a second.

@@ -14,13 +14,13 @@ from etcdscope.clients.etcd.disk_messages import parse_strictly
 from etcdscope.clients.etcd.membership import MembersAtIndex
 from etcdscope.clients.etcd.stored_members import StoredMember
 from etcdscope.inputs.errors import FileContentError
+from etcdscope.model.knowledge.behaviours import CHECKS_KEY_ORDER, READS_CLUSTER_FROM_DATABASE
 from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.tools.inspect.contents import Contents
 from etcdscope.tools.inspect.results import BytesRead, DataProblem
 
 _MESSAGE_OF_BUCKET: Final = {b"lease": "Lease", b"authUsers": "User", b"authRoles": "Role"}
 _CLUSTER_BUCKETS: Final = (b"members", b"members_removed", b"cluster")
-READS_CLUSTER_FROM_DATABASE: Final = (3, 6, 0)  # earlier releases read it from the v2 store
 _NOSPACE_ALARM: Final = 1
 _CORRUPT_ALARM: Final = 2
 _MOST_PROBLEMS: Final = 3  # of each effect; more would not change what to do
@@ -86,12 +86,12 @@ def _read(file: BoltFile, database: MemberDatabase, progress: BytesRead) -> None
                 database.add_problem(message, prevents_start=True)
             elif len(about_cluster) < _MOST_PROBLEMS:
                 about_cluster.append(message)
-    panics = database.version is not None and database.version >= READS_CLUSTER_FROM_DATABASE
+    panics = READS_CLUSTER_FROM_DATABASE.holds_for(database.version)
     for message in about_cluster:
         database.add_problem(message, prevents_start=panics)
     # A short file opens if only free pages are missing; any other is noted as a damaged page.
     fatal = file.damage_kinds - {Damage.META_HEADER, Damage.TRUNCATED}
-    if database.version and database.version < (3, 5, 0):
+    if CHECKS_KEY_ORDER.of(database.version) is False:
         fatal -= {Damage.KEY_ORDER}  # bbolt checks it on opening only since its release 1.3.7
     for damage in file.damaged:
         database.add_problem(f"{damage[0].upper()}{damage[1:]}.", prevents_start=bool(fatal))

@@ -11,10 +11,15 @@ from etcdscope.clients.etcd.membership import MembersAtIndex
 from etcdscope.clients.etcd.raft_snapshot import LogPosition
 from etcdscope.clients.etcd.wal import segments_of
 from etcdscope.inputs.errors import reason_of
+from etcdscope.model.knowledge.behaviours import (
+    KNOWN_FILE_FORMATS,
+    NEWEST_KNOWN_SERIES,
+    READS_CLUSTER_FROM_DATABASE,
+)
+from etcdscope.model.knowledge.version import Version, series_text
 from etcdscope.model.records import replace
 from etcdscope.tools.inspect.contents import Contents
 from etcdscope.tools.inspect.database import (
-    READS_CLUSTER_FROM_DATABASE,
     MemberDatabase,
     check_database,
 )
@@ -146,7 +151,7 @@ def _inspect(files: MemberFiles, progress: Progress) -> InspectedMember:
 
 def _exact_list(log: RaftLog, database: MemberDatabase) -> MembersAtIndex | None:
     applied = 0 if database.problems else database.applied_index or 0
-    if applied and database.version and database.version >= READS_CLUSTER_FROM_DATABASE:
+    if applied and READS_CLUSTER_FROM_DATABASE.of(database.version):
         start = database.member_list
     elif log.last is not None and not log.problems and applied <= log.last.entry:
         start = log.lists.get(log.snapshot) or MembersAtIndex()
@@ -226,8 +231,16 @@ def _report(
         last_index=log.last.entry if log.last else None,
         last_term=log.last.term if log.last else None,
         problems=problems,
-        notes=tuple(log.notes),
+        notes=(*log.notes, *_unknown_format(version)),
     )
+
+
+def _unknown_format(version: Version | None) -> Iterator[str]:
+    if version and not KNOWN_FILE_FORMATS.holds_for(version):
+        yield (
+            f"etcdscope does not know etcd {series_text(version)}, and has read the files by the"
+            f" rules of {series_text(NEWEST_KNOWN_SERIES)}. Do not rely on this result."
+        )
 
 
 def _status(part: Part, problems: Sequence[DataProblem]) -> PartStatus:

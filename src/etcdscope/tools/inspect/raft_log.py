@@ -33,14 +33,16 @@ from etcdscope.clients.etcd.wal import (
     segments_from,
     segments_of,
 )
+from etcdscope.model.knowledge.behaviours import (
+    IGNORES_SNAPSHOT_FILES,
+    REFUSES_FIELD_OVERRUN,
+    REFUSES_LONG_RECORDS,
+)
 from etcdscope.model.knowledge.version import Version
 from etcdscope.tools.inspect.files import MemberFiles
 from etcdscope.tools.inspect.results import BytesRead, DataProblem, Part
 
-# etcd 3.4 refuses a longer record outright (maxWALEntrySizeLimit); later releases repair it.
-_LONGEST_RECORD_BYTES_IN_3_4: Final = 10 * 2**20
-_IGNORES_SNAPSHOT_FILES: Final = (3, 7, 0)
-_REFUSES_FIELD_OVERRUN: Final = (3, 7, 0)  # its protobuf decoder reports no io.ErrUnexpectedEOF
+_LONG_RECORD_BYTES: Final = 10 * 2**20  # maxWALEntrySizeLimit
 BOOTSTRAP_TERM: Final = 1  # each member writes these entries itself, from its own flags
 
 
@@ -160,9 +162,9 @@ def _with_progress(reader: WalReader, progress: BytesRead) -> Iterator[tuple[int
 
 
 def _is_repaired(error: WalError, segments: Sequence[WalSegment], version: Version | None) -> bool:
-    if version and version < (3, 5, 0) and error.claimed_bytes >= _LONGEST_RECORD_BYTES_IN_3_4:
+    if REFUSES_LONG_RECORDS.of(version) and error.claimed_bytes >= _LONG_RECORD_BYTES:
         return False
-    if version and version >= _REFUSES_FIELD_OVERRUN and error.fault is WalFault.OVERRUN:
+    if REFUSES_FIELD_OVERRUN.of(version) and error.fault is WalFault.OVERRUN:
         return False
     return error.unfinished and error.segment == segments[-1]
 
@@ -201,7 +203,7 @@ def _choose_snapshot(log: RaftLog, snap: Mapping[str, Path], version: Version | 
     # A crash while a snapshot arrives from the leader leaves a marker that is not committed.
     markers = {marker for marker in log.markers if marker.entry <= log.commit}
     newest = max(markers, default=LogPosition())
-    if version and version >= _IGNORES_SNAPSHOT_FILES:
+    if IGNORES_SNAPSHOT_FILES.of(version):
         log.snapshot = newest
         return
     needed = f"{newest.term:016x}-{newest.entry:016x}.snap"

@@ -38,12 +38,11 @@ from etcdscope.clients.etcd.start_settings import (
 )
 from etcdscope.clients.etcd.start_validation import refusals
 from etcdscope.core.detect.facts.restart import files_of
+from etcdscope.model.knowledge.behaviours import RESERVED_DESCRIPTORS
 from etcdscope.model.restart import RestartTopic
 from etcdscope.model.text.formatting import size
 from etcdscope.model.values.start import StartOptions
 
-# etcd keeps so many descriptors for itself, and exits if none is left (embed/etcd.go).
-_RESERVED_DESCRIPTORS: Final = 150
 _LOG_STREAMS: Final = ("default", "stderr", "stdout", "systemd/journal")
 
 
@@ -187,7 +186,7 @@ def _of_limits(running: RunningEtcd, launch: Launch) -> Iterator[StartFault]:
             f"Raise the limit in {launch.origin}.",
             "would run out of memory",
         )
-    if launch.descriptor_limit <= _RESERVED_DESCRIPTORS:
+    if launch.descriptor_limit <= RESERVED_DESCRIPTORS.constant:
         yield StartFault(
             "settings",
             f"it may open only {launch.descriptor_limit:.0f} files",

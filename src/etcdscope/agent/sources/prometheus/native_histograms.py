@@ -6,12 +6,13 @@ from math import inf
 from typing import Final
 
 from etcdscope.clients.prometheus.client import NativeHistogram, Series
+from etcdscope.model.knowledge.behaviours import DISK_BUCKETS
 from etcdscope.model.signal import BACKEND_COMMIT, WAL_FSYNC
 
 # A mean needs only the +Inf bucket. These histograms need all buckets, for their quantiles.
 WITH_QUANTILES: Final = (*WAL_FSYNC.metrics, *BACKEND_COMMIT.metrics)
-# Their bucket bounds in etcd 3.4 to 3.7. Prometheus omits empty buckets from its response.
-_BOUNDS_SECONDS: Final = tuple(0.001 * 2**exponent for exponent in range(14))
+# Their bucket bounds. Prometheus omits empty buckets from its response.
+_BOUNDS_SECONDS: Final = tuple(0.001 * 2**exponent for exponent in range(DISK_BUCKETS.constant))
 
 _Labels = frozenset[tuple[str, str]]
 

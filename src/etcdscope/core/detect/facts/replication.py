@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from etcdscope.core.detect.facts.round_trips import ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.model.finding import Evidence
+from etcdscope.model.knowledge.behaviours import CATCH_UP_ENTRIES
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -34,9 +35,6 @@ COMMIT_PROPAGATION_SECONDS = 1.0
 THROUGHPUT_SETTLE_SECONDS = 10.0
 # With fewer writes per second, the delay cannot be measured.
 MIN_WRITES_PER_SECOND = 10.0
-# etcd keeps 5,000 entries for members that fall behind (SnapshotCatchUpEntries). A member further
-# behind needs a snapshot first.
-CATCH_UP_ENTRIES = 5_000
 
 
 class ReplicationLag(Struct, frozen=True):
@@ -198,4 +196,4 @@ def needs_snapshot(window: Window, leader_id: str, member: str) -> bool:
         return True
     match = window.number(leader_id, PROGRESS_MATCH, member)
     commit = window.number(leader_id, RAFT_COMMIT)
-    return match is not None and commit is not None and commit - match > CATCH_UP_ENTRIES
+    return match is not None and commit is not None and commit - match > CATCH_UP_ENTRIES.constant

@@ -18,8 +18,10 @@ from etcdscope.core.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.core.detect.facts.place import detect_platform
+from etcdscope.core.detect.facts.releases import member_version
+from etcdscope.model.knowledge.behaviours import ANNOUNCES_SHUTDOWN
 from etcdscope.model.knowledge.place import KUBEADM, STATIC_POD_PLATFORMS
-from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START, VERSION
+from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING
@@ -142,10 +144,8 @@ def exits_look_alike(window: Window, member: str) -> bool:
 
     etcd 3.4 may send no GOAWAY, and without peers it closes its peer port at once.
     """
-    version = window.string(member, VERSION, within=VERSION.keep)
-    known = window.persisted.member(member)
-    release = version or (known.version if known else "")
-    return len(window.members) == 1 and release.startswith("3.4.")
+    announces = ANNOUNCES_SHUTDOWN.of(member_version(window, member))
+    return len(window.members) == 1 and announces is False
 
 
 def _shutdown_from_connection(window: Window, member: str, within: float) -> float | None:

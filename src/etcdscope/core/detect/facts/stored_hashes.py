@@ -20,7 +20,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from etcdscope.model.knowledge.version import version_of
+from etcdscope.core.detect.facts.releases import holds
+from etcdscope.model.knowledge.behaviours import STORES_HASHES, STORES_ONLY_RIGHT_HASHES
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACTIONS_BEGUN,
@@ -29,15 +30,10 @@ from etcdscope.model.signal import (
     DISCONNECT,
     PROCESS_START,
     SNAPSHOTS_RECEIVED,
-    VERSION,
     Signal,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-
-_STORES_HASHES_SINCE: Final = (3, 5, 5)
-# Earlier versions also store the hash of a resumed compaction, which is wrong: etcd-io/etcd#15919.
-_STORES_ONLY_RIGHT_HASHES_SINCE: Final = (3, 5, 10)
 
 
 class HashState(Enum):
@@ -95,9 +91,8 @@ def _last_compaction(window: Window, member: str) -> LastCompaction | None:
     starts = window.columns(member, PROCESS_START)
     if revision <= 0 or not starts or not window.fresh(member, SNAPSHOTS_RECEIVED):
         return None
-    version = version_of(window.string(member, VERSION, within=VERSION.keep)) or (0, 0, 0)
     status = window.targets_of(member).get(SourceName.STATUS)
-    if version < _STORES_HASHES_SINCE or status is None or status.failure:
+    if not holds(window, member, STORES_HASHES) or status is None or status.failure:
         return None
     scrapes = starts.times[indexOf(starts.values, starts.newest.value) :]  # those of this process
     now = _counters_at(window, member, scrapes[-1])
@@ -111,7 +106,7 @@ def _last_compaction(window: Window, member: str) -> LastCompaction | None:
         state = HashState.STORED
     else:
         state = HashState.SEEN_ONCE
-    has_earlier_hash = now.begun > 1 and version >= _STORES_ONLY_RIGHT_HASHES_SINCE
+    has_earlier_hash = now.begun > 1 and holds(window, member, STORES_ONLY_RIGHT_HASHES)
     return LastCompaction(int(revision), state, has_earlier_hash)
 
 

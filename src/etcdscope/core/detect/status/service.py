@@ -27,6 +27,7 @@ from etcdscope.core.detect.facts.out_of_reach import is_out_of_reach, unasked_ma
 from etcdscope.core.detect.facts.responses import responds_slowly
 from etcdscope.core.detect.facts.silence import silent_since
 from etcdscope.core.detect.facts.sources import DENIED
+from etcdscope.model.knowledge.behaviours import READ_RETRY_SECONDS
 from etcdscope.model.knowledge.thresholds import SLOW_REQUEST_SECONDS
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
@@ -43,9 +44,8 @@ from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # An election, or one lost packet, fails a single read.
 FAILED_READS: Final = 2
-# After this time etcd logs that it waits too long for the leader, and asks again
-# (readIndexRetryTime in server/etcdserver/v3_server.go).
-STALLED_READ_SECONDS: Final = 0.5
+# After this time etcd logs that it waits too long for the leader, and asks again.
+STALLED_READ_SECONDS: Final = READ_RETRY_SECONDS.constant
 # A member serves badly if so many of its latest reads have stalled or failed.
 BAD_READS, LATEST_READS = 3, 10
 READ_LOOKBACK_SECONDS: Final = 20.0

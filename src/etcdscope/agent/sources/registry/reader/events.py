@@ -18,9 +18,10 @@ from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.clients.etcd.mvcc import prefix_end
 from etcdscope.clients.etcd.proto import Message
 from etcdscope.clients.etcd.streams import MessageStream
+from etcdscope.model.knowledge.behaviours import WATCH_BATCH_REVISIONS
 from etcdscope.model.reading import Failure
 
-BATCH_REVISIONS: Final = 1_000  # watchBatchMaxRevs in mvcc/watcher_group.go
+BATCH_REVISIONS: Final = WATCH_BATCH_REVISIONS.constant
 # A stream buffers 128 batches, and as many confirmations.
 _MAX_WATCHES: Final = 100
 # No watch goes further back, because the member holds all these revisions in memory.

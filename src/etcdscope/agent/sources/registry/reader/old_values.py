@@ -15,6 +15,7 @@ from etcdscope.agent.sources.registry.reader.watch_limit import WatchLimit
 from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.clients.etcd.mvcc import VALUE_PREFIX_BYTES, KeyMetadata, prefix_end
 from etcdscope.clients.etcd.proto import Message
+from etcdscope.model.knowledge.behaviours import PROGRESS_FOLLOWS_EVENTS
 from etcdscope.model.knowledge.version import version_of
 
 # A watch of one prefix makes the member scan its history again for each batch.
@@ -123,7 +124,7 @@ class OldValues:
 async def _events(reader: MemberReader, prefix: bytes, after: int, last: int) -> list[_Event]:
     """Watch only the prefix where possible: that transfers less, and needs fewer permissions."""
     status = await reader.caller.unary("Maintenance", "Status")
-    if not _reports_progress(status.version):
+    if not PROGRESS_FOLLOWS_EVENTS.holds_for(version_of(status.version)):
         events = await EventScan(reader, after, last, _event_of).read()
         return [event for event in events if event.key.startswith(prefix)]
     events = []
@@ -140,9 +141,3 @@ async def _events(reader: MemberReader, prefix: bytes, after: int, last: int) ->
 def _event_of(event: Message) -> _Event:
     pair = event.kv
     return _Event(pair.key, pair.version, pair.value[:VALUE_PREFIX_BYTES])
-
-
-def _reports_progress(text: str) -> bool:
-    """Return whether progress notifications wait for earlier events (etcd-io/etcd#15220)."""
-    version = version_of(text) or (0, 0, 0)
-    return version >= (3, 5, 13) or (3, 4, 31) <= version < (3, 5, 0)

@@ -15,6 +15,8 @@ from etcdscope.core.detect.facts.flags import election_timeout, flags
 from etcdscope.core.detect.facts.leader import leader, leader_changes
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import PRE_VOTE_BY_DEFAULT
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import FLAGS, PROCESS_START, RAFT_LEAD, RAFT_STATE, RAFT_TERM, VERSION
 from etcdscope.model.text.formatting import duration
@@ -288,7 +290,8 @@ def _is_pre_vote_disabled(window: Window, member: str) -> bool:
     if member_flags is None or not version or "config-file" in member_flags:
         return False
     flag_value = member_flags.get("pre-vote")
-    return flag_value == "false" or (flag_value is None and version.startswith("3.4."))
+    is_off_by_default = PRE_VOTE_BY_DEFAULT.of(version_of(version)) is False
+    return flag_value == "false" or (flag_value is None and is_off_by_default)
 
 
 def _pre_vote_disabled_finding(window: Window, members: list[str]) -> Finding:

@@ -31,6 +31,11 @@ from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.disruption import Requests
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import (
+    LEARNER_READY_RATIO,
+    LEARNER_REFUSAL_CODE,
+    REPAIRS_MEMBER_LIST,
+)
 from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.margin import Voting
 from etcdscope.model.records import replace
@@ -58,8 +63,6 @@ MANUAL_START_GRACE_SECONDS = 60.0
 KUBEADM_JOIN_SECONDS = 120.0
 # etcd's default for --heartbeat-interval.
 DEFAULT_HEARTBEAT_SECONDS = 0.1
-# etcd considers a learner ready at 90 % of the leader's match index (readyPercent in server.go).
-LEARNER_READY_RATIO = 0.9
 PROMOTION_GRACE_SECONDS = 300.0
 # etcd's default of --max-learners (DefaultMaxLearners in membership).
 DEFAULT_MAX_LEARNERS = 1
@@ -68,8 +71,7 @@ DEFAULT_MAX_LEARNERS = 1
 MIN_DISCONNECTED_SECONDS = 30.0
 # This covers two scrapes of a steady cluster.
 REFUSED_WITHIN_SECONDS = 30.0
-# The code of "rpc not supported for learner" has changed between releases.
-_LEARNER_CODES = ("/Unavailable", "/FailedPrecondition")
+_LEARNER_CODES = tuple(f"/{code}" for code in LEARNER_REFUSAL_CODE.values.values())
 
 
 @detector(
@@ -190,7 +192,7 @@ def _stuck_learner_finding(
             leader_id,
             PROGRESS_MATCH,
             match_index,
-            limit=LEARNER_READY_RATIO * commit,
+            limit=LEARNER_READY_RATIO.constant * commit,
             says=f"of {commit:.0f} entries on the leader",
         ),
         Evidence(
@@ -198,7 +200,7 @@ def _stuck_learner_finding(
         ),
     )
     advancing = len({p.value for p in match_points}) > 1
-    if replicated_ratio >= LEARNER_READY_RATIO:
+    if replicated_ratio >= LEARNER_READY_RATIO.constant:
         # A learner that was already listed at etcdscope's first poll may have joined just before
         # that poll.
         if min(listed_seconds, window.now - window.began) < PROMOTION_GRACE_SECONDS:
@@ -353,7 +355,9 @@ def membership_diverged(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     stale = RuledOut("member-list-stale", "it has applied all committed entries")
     for found in _member_list_findings(window, "differs from its peers'", stale, 0.9, applied=True):
-        yield replace(found, variant=upgrade_variant(window, found.subject.name, (3, 5, 26)))
+        yield replace(
+            found, variant=upgrade_variant(window, found.subject.name, REPAIRS_MEMBER_LIST)
+        )
 
 
 def _awaits_lists(inquiry: Inquiry) -> Iterator[float]:

@@ -20,6 +20,7 @@ from etcdscope.core.detect.facts.releases import UPGRADED, upgrade_variant
 from etcdscope.core.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import COMPACTION_YIELDS
 from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
@@ -222,7 +223,7 @@ def compaction_pauses(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
         ),
         confidence=0.75,
-        variant=upgrade_variant(window, member, (3, 5, 19)),
+        variant=upgrade_variant(window, member, COMPACTION_YIELDS),
     )
 
 

@@ -11,15 +11,16 @@ from etcdscope.core.detect.facts.shortage import unnamed_processes
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
+from etcdscope.model.knowledge.behaviours import RESERVED_DESCRIPTORS
 from etcdscope.model.remedy import restart
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import host
 from etcdscope.model.timeseries.window import Window
 
-# etcd limits client connections to the descriptor limit minus this reserve for peers and files
-# (reservedInternalFDNum in server/embed/etcd.go). It uses a few dozen of the reserved descriptors.
-RESERVED_DESCRIPTORS = 150
+# etcd limits client connections to the descriptor limit minus this reserve for peers and files.
+# It uses a few dozen of the reserved descriptors.
+_RESERVE = RESERVED_DESCRIPTORS.constant
 # A limit this low was set after etcd started, so the reserve does not apply and a ratio is used.
 LOW_LIMIT_DESCRIPTORS = 1000
 LOW_LIMIT_FULL_RATIO = 0.95
@@ -36,9 +37,7 @@ class DescriptorUsage(Struct, frozen=True):
     def is_exhausted(self) -> bool:
         """Return whether etcd accepts no further client."""
         is_low = self.limit < LOW_LIMIT_DESCRIPTORS
-        return self.used >= (
-            LOW_LIMIT_FULL_RATIO * self.limit if is_low else self.limit - RESERVED_DESCRIPTORS
-        )
+        return self.used >= (LOW_LIMIT_FULL_RATIO * self.limit if is_low else self.limit - _RESERVE)
 
 
 @detector(

@@ -9,6 +9,7 @@ from etcdscope.core.detect.observed import ObservedMember, observed
 from etcdscope.core.detect.traits import Trait
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import SNAPSHOT_CHUNK_BYTES
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
     EVENTS_PENDING,
@@ -24,8 +25,6 @@ from etcdscope.model.text.formatting import size
 from etcdscope.model.timeseries.window import Window
 
 _KV_SERVICE = "etcdserverpb.KV"
-# etcd sends snapshots in chunks of this size: snapshotSendBufferSize in v3rpc/maintenance.go.
-SNAPSHOT_CHUNK_BYTES = 32 * 1024
 # etcd retries slow watchers ten times a second. Within this time, a client that reads its events
 # either catches up or reduces its backlog.
 MIN_WATCHER_LAG_SECONDS = 4.0
@@ -192,5 +191,5 @@ def _other_bytes_per_second(view: ObservedMember) -> float:
     chunks, events, puts, stored = map(
         view.mean_rate, (SNAPSHOT_MESSAGES, EVENTS_SENT, PUTS, PUT_BYTES)
     )
-    snapshot_bytes = chunks * SNAPSHOT_CHUNK_BYTES if chunks else 0.0
+    snapshot_bytes = chunks * SNAPSHOT_CHUNK_BYTES.constant if chunks else 0.0
     return snapshot_bytes + (events * stored / puts if events and puts and stored else 0.0)
