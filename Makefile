@@ -249,6 +249,7 @@ reference: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python scripts/detectors_page.py
 	$(BIN)/python -m scripts.rules_page
 	$(BIN)/python -m scripts.scheduling_page
+	$(BIN)/python -m scripts.versions_page
 	$(BIN)/python -m scripts.platforms_page
 	$(BIN)/python -m scripts.commands_page
 	$(BIN)/python -m scripts.completion_scripts

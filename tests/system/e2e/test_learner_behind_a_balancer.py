@@ -11,6 +11,8 @@ from tests.versions import CHOSEN
 from etcdscope.clients.etcd.clients import Clients
 from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.clients.etcd.settings import Access
+from etcdscope.model.knowledge.behaviours import COUNTS_REFUSALS
+from etcdscope.model.knowledge.version import version_of
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd
@@ -35,6 +37,9 @@ async def test_check_gets_past_the_learner_and_says_that_it_refuses_clients(tmp_
             await asyncio.wait([writing])
 
     assert len(ran.json["members"]) == 2, ran.told
+    if not COUNTS_REFUSALS.of(version_of(ran.json["members"][0]["version"])):
+        assert any("learner-refuses-clients" in one["hides"] for one in ran.json["blind_spots"])
+        return
     found = {one["cause"]: one["summary"] for one in ran.json["incidents"]}
     assert f"leads to learner {learner.name}" in found["learner-refuses-clients"], ran.told
     assert ran.code == 1

@@ -173,3 +173,10 @@ def test_a_huge_raft_snapshot_is_reported_as_unreadable(tmp_path):
 
     assert found.status == "unknown"
     assert ".snap: it is too large" in found.notes[0]
+
+
+@pytest.mark.parametrize(("version", "is_known"), [("3.7.0", True), ("3.8.0", False)])
+def test_the_files_of_a_newer_series_are_read_with_a_warning(tmp_path, version, is_known):
+    notes = report(directory(tmp_path, version=version)).notes
+
+    assert any("does not know etcd 3.8" in note for note in notes) is not is_known

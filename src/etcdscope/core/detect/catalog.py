@@ -1,12 +1,13 @@
 """All detectors. Every module below ``families`` is a family."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from importlib import import_module
 from pkgutil import walk_packages
 
 from etcdscope.core.detect import families
 from etcdscope.core.detect.detector import Detector
 from etcdscope.core.detect.families.agent.monitor import source_blind
+from etcdscope.core.detect.reliance import version_blind_spots
 from etcdscope.core.detect.traits import Trait
 from etcdscope.core.detect.unknown_inputs import missing_series, needed_by, rare_scrapes
 from etcdscope.model.finding import BlindSpot
@@ -44,4 +45,10 @@ def unknown_metrics(window: Window) -> tuple[BlindSpot, ...]:
         *missing_series(window, _NEEDED_BY, "metrics-series", remedy),
         *rare_scrapes(window, _NEEDED_BY),
     )
+    return tuple(replace(spot, detector=source_blind.id) for spot in spots)
+
+
+def unknown_internals(window: Window, detectors: Sequence[Detector]) -> tuple[BlindSpot, ...]:
+    """Return the blind spots of the members' versions."""
+    spots = version_blind_spots(window, detectors)
     return tuple(replace(spot, detector=source_blind.id) for spot in spots)

@@ -3,15 +3,18 @@
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
-from typing import Final, Literal, TypedDict, TypeVar, Unpack
+from typing import Any, Final, Literal, TypedDict, TypeVar, Unpack
 
 from msgspec import Struct, field
 
 from etcdscope.core.detect.causality import Relation
+from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.inquiry import Inquiry
 from etcdscope.core.detect.traits import Trait
+from etcdscope.model.cluster import Member
 from etcdscope.model.finding import BlindSpot, Finding, Limits, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import Behaviour
 from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
 from etcdscope.model.source import (
@@ -69,6 +72,9 @@ class Detector(Struct, frozen=True, dict=True):
     """One kind of fault, and how to detect it.
 
     ``needs``: the signals without which a member cannot be evaluated.
+    ``relies_on``: the behaviours of etcd from which it infers. For a member whose version lacks
+        one, or is not known to have it, there is a blind spot instead of findings.
+    ``concerns``: the members for which that matters. By default, all.
     ``depends_on``: the sources without which the end of the fault cannot be seen. By default, this
         is the source of the first needed signal.
     ``vital_sign``: the sign that is bad during the fault, and must be good for it to resolve.
@@ -124,6 +130,8 @@ class Detector(Struct, frozen=True, dict=True):
     undecided: Undecided | None = None
     period: float | None = None
     deadlines: Deadlines | None = None
+    relies_on: tuple[Behaviour[Any], ...] = ()
+    concerns: Callable[[Member], bool] = lambda _: True
 
     @cached_property
     def reports_availability(self) -> bool:
@@ -185,7 +193,17 @@ class Detector(Struct, frozen=True, dict=True):
     ) -> Iterator[Finding | BlindSpot]:
         """Evaluate the members that have fresh values of all needed signals."""
         for result in self.function(self.evaluable(window), limits or self.limits):
-            yield replace(result, detector=self.id)
+            if not (self.relies_on and _involves(result.subject, self.unsupported(window))):
+                yield replace(result, detector=self.id)
+
+    def unsupported(self, window: Window) -> dict[str, Behaviour[Any]]:
+        """Return by member id what the detector relies on, but cannot on that member."""
+        return {
+            member.id: behaviour
+            for member in filter(self.concerns, window.members)
+            for behaviour in self.relies_on
+            if not holds(window, member.id, behaviour)
+        }
 
     def evaluable(self, window: Window) -> Window:
         """Return the window as the detector's function gets it."""
@@ -194,6 +212,11 @@ class Detector(Struct, frozen=True, dict=True):
     def __call__(self, window: Window, limits: Limits | None = None) -> list[Finding]:
         """Return the findings without the blind spots."""
         return [result for result in self.evaluate(window, limits) if isinstance(result, Finding)]
+
+
+def _involves(subject: Subject, members: Iterable[str]) -> bool:
+    """A finding about the whole cluster may rest on any member."""
+    return any(subject.kind == "cluster" or subject.touches(member) for member in members)
 
 
 @cached_per_window
@@ -237,6 +260,8 @@ class DetectorOptions(TypedDict, total=False):
     undecided: Undecided
     period: float
     deadlines: Deadlines
+    relies_on: tuple[Behaviour[Any], ...]
+    concerns: Callable[[Member], bool]
 
 
 def detector(

@@ -7,7 +7,7 @@ from math import inf
 
 from msgspec import Struct, field
 
-from etcdscope.core.detect.catalog import unknown_metrics
+from etcdscope.core.detect.catalog import unknown_internals, unknown_metrics
 from etcdscope.core.detect.detector import Detector
 from etcdscope.core.detect.facts.agent_lag import lacks_cpu, may_poll_less, punctual_seconds
 from etcdscope.core.detect.facts.apiservers import any_apiserver_ready
@@ -241,6 +241,7 @@ def _detect(
         reported_blind_spots={key for key, (_, _, reported) in state.blind.items() if reported},
     )
     unseen = () if window.through_prometheus else unknown_metrics(window)
+    unseen += unknown_internals(window, detectors)
     unseen += (rationing_blind_spot(detectors),) if scope.sparse else ()
     return runs, joined((*runs.results.values(), DetectionResult((), unseen)))
 

@@ -38,7 +38,8 @@ from etcdscope.clients.etcd.start_settings import (
 )
 from etcdscope.clients.etcd.start_validation import refusals
 from etcdscope.core.detect.facts.restart import files_of
-from etcdscope.model.knowledge.behaviours import RESERVED_DESCRIPTORS
+from etcdscope.model.knowledge.behaviours import KNOWN_START_CHECKS, RESERVED_DESCRIPTORS
+from etcdscope.model.knowledge.version import Version, series_text
 from etcdscope.model.restart import RestartTopic
 from etcdscope.model.text.formatting import size
 from etcdscope.model.values.start import StartOptions
@@ -74,6 +75,9 @@ def dry_run(target: StartTarget) -> DryRun:
         if not is_etcd(running.argv[0]) or target.version is None:
             result.unseen.append(f"how {running.argv[0]} would start {label}")
             return result
+        if not KNOWN_START_CHECKS.holds_for(target.version):
+            result.unseen.append(_unknown_checks(target, target.version))
+            return result
         with result.noting("settings"):
             _start(target, running, result)
     except PermissionError:
@@ -100,13 +104,18 @@ def _start(target: StartTarget, running: RunningEtcd, result: DryRun) -> None:
     result.read += launch.read
     result.unseen += launch.unseen
     program = NextProgram(running, launch, target.version)
+    if not KNOWN_START_CHECKS.holds_for(release := (target.version[0], program.minor, 0)):
+        result.faults += _of_version(target, program.minor, target.cluster_minor, launch)
+        result.unseen.append(_unknown_checks(target, release))
+        return
     settings = _settings(launch, program, result)
     is_new = program.is_replaced or _has_changed(running, launch, settings, target.started)
     if is_new and (error := next(refusals(settings, program.minor), None)):
         raise error
     if is_new and not target.fsync_off:
         result.faults += _of_fsync(settings)
-    result.faults += _of_version(target, program.minor, settings, launch)
+    lowest = target.cluster_minor - settings.is_on("next-cluster-version-compatible")
+    result.faults += _of_version(target, program.minor, lowest, launch)
     result.faults += _of_limits(running, launch)
     result.faults += listener_faults(running, launch, settings, target.member, target.endpoint)
     with result.noting("data"):
@@ -117,6 +126,11 @@ def _start(target: StartTarget, running: RunningEtcd, result: DryRun) -> None:
                 result.tls[port] = tls
     require_token_keys(launch.files, settings)
     _require_logs(launch, settings, program.minor)
+
+
+def _unknown_checks(target: StartTarget, version: Version) -> str:
+    series = series_text(version)
+    return f"how etcd {series}, which etcdscope does not know, would start {target.member.label}"
 
 
 def _launch(target: StartTarget, running: RunningEtcd) -> Launch:
@@ -155,10 +169,9 @@ def _has_changed(
 
 
 def _of_version(
-    target: StartTarget, minor: int, settings: StartSettings, launch: Launch
+    target: StartTarget, minor: int, lowest: int, launch: Launch
 ) -> Iterator[StartFault]:
     """A member may be one minor version ahead of the cluster (mustDetectDowngrade in etcd)."""
-    lowest = target.cluster_minor - settings.is_on("next-cluster-version-compatible")
     if target.version and minor != target.version[1] and not lowest <= minor <= lowest + 1:
         yield StartFault(
             "settings",

@@ -13,8 +13,10 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from etcdscope.core.detect.facts.liveness import responds
+from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.facts.scrapes import rare_scrapes_hold, scraped_members
 from etcdscope.model.disruption import MOST, Requests
+from etcdscope.model.knowledge.behaviours import WATCH_RESPONSES_ADD_UP
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, Code, code_of_counter
 from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.signal import (
@@ -147,8 +149,9 @@ def failures(window: Window) -> tuple[Failures, ...]:
         for requests in METHODS
         if any(_has_failed(window, member, requests) for member in members)
     ]
-    if any(_has_watch_requests(window, member) for member in members):
-        found.append(_run(window, Requests.WATCHES, [_watch_steps(window, m) for m in members]))
+    known = [member for member in members if holds(window, member, WATCH_RESPONSES_ADD_UP)]
+    if any(_has_watch_requests(window, member) for member in known):
+        found.append(_run(window, Requests.WATCHES, [_watch_steps(window, m) for m in known]))
     return tuple(filter(None, found))
 
 

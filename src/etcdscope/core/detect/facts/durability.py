@@ -4,7 +4,9 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.core.detect.facts.flags import flags
+from etcdscope.core.detect.facts.releases import holds
 from etcdscope.model.finding import Evidence
+from etcdscope.model.knowledge.behaviours import SKIPPED_FSYNCS_ARE_UNCOUNTED
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
@@ -30,7 +32,8 @@ def fsync_off_evidence(window: Window, member: str) -> Evidence | None:
     given = flags(window, member) or {}
     if given.get("unsafe-no-fsync") == "true" and "config-file" not in given:
         return window.evidence(member, FLAGS, "true", name="unsafe_no_fsync")
-    if (syncs := _too_few_syncs(window, member)) is None:
+    syncs = _too_few_syncs(window, member)
+    if syncs is None or not holds(window, member, SKIPPED_FSYNCS_ARE_UNCOUNTED):
         return None
     says = "since its start, although it has accepted writes"
     return window.evidence(member, WAL_FSYNC, syncs, name="wal_fsyncs", says=says, unit=Unit.COUNT)

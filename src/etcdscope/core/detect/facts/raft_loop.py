@@ -17,8 +17,10 @@ from etcdscope.core.detect.facts.flags import longest_election_timeout
 from etcdscope.core.detect.facts.liveness import responds
 from etcdscope.core.detect.facts.member_lists import recently_removed
 from etcdscope.core.detect.facts.peer_traffic import sizes_at
+from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.core.detect.facts.waits import waits
+from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -67,7 +69,7 @@ def blocked_raft_loop(
     if (applied := window.number(member, RAFT_APPLIED, within=1.5)) is None:
         return None
     unchanged = _polls_without_progress(window, member)
-    if not _polls_span(window, unchanged, min_seconds):
+    if not _polls_span(window, unchanged, min_seconds) or not holds(window, member, ONE_RAFT_LOOP):
         return None
     if (since := _without_fsync_since(window, member, unchanged[0])) is None:
         return None

@@ -8,6 +8,8 @@ from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes
 from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.facts.liveness import responds
 from etcdscope.core.detect.facts.peer_traffic import sizes_at
+from etcdscope.core.detect.facts.releases import holds
+from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -186,6 +188,8 @@ def raft_blocked(window: Window, member: str) -> bool:
     """
     fsyncs = Measurements(window, member).histogram(WAL_FSYNC, over=0.0)
     if not fsyncs or fsyncs.count or failing_target(window, member):
+        return False
+    if not holds(window, member, ONE_RAFT_LOOP):
         return False
     if not window.fresh(member, WAL_FSYNC) or _started_between_scrapes(window, member):
         return False

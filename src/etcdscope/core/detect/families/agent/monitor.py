@@ -336,7 +336,8 @@ def source_blind(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """A source reads nothing from a member that answers other sources (a blind spot).
 
     Signal:  failed polls of one source while another one succeeds; scrapes that lack a series which
-             a detector needs; or a --scrape-interval of more than 15 seconds.
+             a detector needs; a --scrape-interval of more than 15 seconds; or a version of etcd
+             that lacks what a detector infers from, or is of a series that etcdscope does not know.
     Source:  any.
     Means:   Some facts about this member are missing.
     Next:    The finding contains the reason.

@@ -1,6 +1,7 @@
 """Detects members that never joined, stuck or misused learners, and member lists that differ."""
 
 from collections.abc import Iterator
+from operator import attrgetter
 
 from etcdscope.core.detect.causality import (
     LINKS,
@@ -32,6 +33,8 @@ from etcdscope.model.disruption import Requests
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.behaviours import (
+    CHECKS_NEW_MEMBERS,
+    COUNTS_REFUSALS,
     LEARNER_READY_RATIO,
     LEARNER_REFUSAL_CODE,
     REPAIRS_MEMBER_LIST,
@@ -142,6 +145,8 @@ def _tolerates_a_failure(window: Window) -> bool:
 
 @detector(
     "learner-stuck",
+    relies_on=(LEARNER_READY_RATIO,),
+    concerns=attrgetter("is_learner"),
     closes_after=1.0,
     explains=(on_same_subject("learners-at-maximum", before=UNLIMITED_SECONDS),),
     explained_by=(
@@ -405,6 +410,8 @@ def member_list_stale(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "learner-refuses-clients",
+    relies_on=(COUNTS_REFUSALS,),
+    concerns=attrgetter("is_learner"),
     needs=(GRPC_HANDLED,),
     # A single write may be that of a person who has mistaken the endpoint.
     limits={"writes": 2.0},
@@ -430,6 +437,8 @@ def learner_refuses_clients(window: Window, limits: Limits) -> Iterator[Finding]
     Means:   An address that the clients use leads to the learner. A learner passes health checks,
              so a load balancer or a Service takes it for a working member.
     Not:     a learner that no client uses.
+    Next:    etcd counts these refusals only from 3.5.28 and 3.6.9 on. An earlier learner is a blind
+             spot.
     """
     for member in (one for one in window.members if one.is_learner):
         increase = Measurements(window, member.id).increase
@@ -505,6 +514,7 @@ def learners_at_maximum(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "reconfiguration-refused",
+    relies_on=(CHECKS_NEW_MEMBERS,),
     opens_after=10.0,
     closes_after=3.0,
     explained_by=(

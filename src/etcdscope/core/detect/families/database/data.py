@@ -32,6 +32,7 @@ from etcdscope.core.detect.observed import observed
 from etcdscope.core.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import AUTH_REVISION_IS_SHARED
 from etcdscope.model.reading import Failure
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -297,6 +298,7 @@ def alarm_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "auth-diverged",
+    relies_on=(AUTH_REVISION_IS_SHARED,),
     traits=Trait.WRONG_DATA | Trait.BY_MAJORITY,
     needs=(AUTH_REVISION,),
     closes_after=15.0,

@@ -26,6 +26,7 @@ from etcdscope.core.detect.status.members import status
 from etcdscope.core.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP
 from etcdscope.model.knowledge.thresholds import MAX_UNAPPLIED_ENTRIES
 from etcdscope.model.remedy import start, stop
 from etcdscope.model.signal import LEADER, RAFT_APPLIED, RAFT_COMMIT, WAL_FSYNC, Unit
@@ -53,6 +54,7 @@ def _awaits_applying(inquiry: Inquiry) -> Iterator[float]:
 
 @detector(
     "disk-hung",
+    relies_on=(ONE_RAFT_LOOP,),
     undecided=_awaits_applying,
     traits=Trait.STORAGE | Trait.EPISODIC,
     needs=(RAFT_APPLIED, RAFT_COMMIT),

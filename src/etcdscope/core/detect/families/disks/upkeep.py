@@ -20,7 +20,7 @@ from etcdscope.core.detect.facts.releases import UPGRADED, upgrade_variant
 from etcdscope.core.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.knowledge.behaviours import COMPACTION_YIELDS
+from etcdscope.model.knowledge.behaviours import COMPACTION_YIELDS, COUNTS_OPEN_READS
 from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
@@ -270,6 +270,7 @@ PINNED_QUOTA_INFO_RATIO = 0.02
 
 @detector(
     "read-transaction-long",
+    relies_on=(COUNTS_OPEN_READS,),
     needs=(OPEN_READS, DB_IN_USE_BYTES),
     limits={
         "seconds": LONG_READ_SECONDS,

@@ -42,6 +42,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step, needing_attention
+from etcdscope.model.knowledge.behaviours import COUNTS_REFUSED_BYTES
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, code_of_counter
 from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
@@ -291,6 +292,7 @@ def denied_reads_unclear(window: Window, limits: Limits) -> Iterator[BlindSpot]:
 
 @detector(
     "request-too-large",
+    relies_on=(COUNTS_REFUSED_BYTES,),
     period=RATE_PERIOD_SECONDS,
     needs=(GRPC_HANDLED, CLIENT_RECEIVED_BYTES),
     limits={

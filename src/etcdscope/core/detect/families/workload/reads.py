@@ -9,7 +9,7 @@ from etcdscope.core.detect.observed import ObservedMember, observed
 from etcdscope.core.detect.traits import Trait
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.knowledge.behaviours import SNAPSHOT_CHUNK_BYTES
+from etcdscope.model.knowledge.behaviours import COUNTS_SLOW_WATCHERS, SNAPSHOT_CHUNK_BYTES
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
     EVENTS_PENDING,
@@ -33,6 +33,7 @@ MIN_SCRAPE_COUNT = 3
 
 @detector(
     "watchers-slow",
+    relies_on=(COUNTS_SLOW_WATCHERS,),
     traits=Trait.SPREADS,
     needs=(SLOW_WATCHERS,),
     opens_after=0.5,
@@ -105,6 +106,7 @@ def _measure_watcher_lag(window: Window, member: str) -> tuple[float, float] | N
 
 @detector(
     "list-storm",
+    relies_on=(SNAPSHOT_CHUNK_BYTES,),
     traits=Trait.AFTER_OUTAGE | Trait.SPREADS,
     needs=(CLIENT_SENT_BYTES,),
     # A page of 500 Kubernetes objects is about 256 KiB. Several such responses per second indicate

@@ -8,6 +8,7 @@ from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.behaviours import FAILED_TXN_IS_ENTRY
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
@@ -158,6 +159,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "txn-conflicts",
+    relies_on=(FAILED_TXN_IS_ENTRY,),
     period=RATE_PERIOD_SECONDS,
     needs=(APPLIED_INDEX, REVISION),
     limits={"rate": 20.0, "share": 0.5},
