@@ -162,7 +162,6 @@ def test_the_samples_show_what_was_too_brief_for_the_record(samples, says):
     ("samples", "says"),
     [
         pytest.param(failing(405, "PermissionDenied"), "3 others rejected", id="a client's error"),
-        pytest.param(failing(405, "Canceled"), "none of the 5 850", id="a client gives up"),
         pytest.param(failing(150), "none of the 5 850", id="earlier errors"),
         pytest.param(
             lines({("m1", "leases_expired", "", "last"): from_(405, 4.0)}),
@@ -366,3 +365,10 @@ def test_the_samples_from_just_before_an_outage_are_not_told_as_its_own():
         " m3 did not answer from 00:05:05 to 00:06:13\n"
     ) in text
     assert "Observed: etcd, for all 70 s\n" in in_an_outage((303, 373), dead=MEMBERS)
+
+
+def test_writes_that_a_client_gave_up_count_alike_under_either_code():
+    before_3_7, since_3_7 = (ask(samples=failing(405, code)) for code in ("Unknown", "Canceled"))
+
+    assert since_3_7.answer == before_3_7.answer
+    assert since_3_7.text == before_3_7.text.replace("Unknown", "Canceled")

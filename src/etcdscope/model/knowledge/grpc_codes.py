@@ -56,24 +56,32 @@ CODES = tuple(
 BY_NAME = {code.name: code for code in CODES}
 BY_METRIC_NAME = {code.metric: code for code in CODES}
 
-# Earlier releases count a read that its client gave up waiting for as Unknown.
-_CANCELLED_READS_SINCE = (3, 6)
-_CANCELLED_READ = Code(
+# Whichever of the two codes a version counts, the client has given up waiting. The counter thus
+# needs no version to be read: see CANCELLED_READ_CODE and CANCELLED_WRITE_CODE in behaviours.py.
+_GIVEN_UP = Code(
     BY_NAME["CANCELLED"].number, "CANCELLED", "Canceled", "server", BY_NAME["UNKNOWN"].brief
+)
+# Unlike Lock or Campaign, these do not wait on purpose.
+_PROMPT_CALLS = (
+    "etcdserverpb.KV/",
+    "etcdserverpb.Auth/Authenticate/",
+    "etcdserverpb.Lease/LeaseGrant/",
 )
 
 
-def code_of_counter(key: str, version: tuple[int, ...] | None = None) -> Code | None:
-    """Return what an error counter such as ``etcdserverpb.KV/Range/Canceled`` stands for.
+def code_of_request(name: str) -> Code | None:
+    """Return what a code, as metrics name it, means for a read, a write, a login or a new lease.
 
     A client's cancellation usually reaches etcd before its deadline has passed there, so most
-    reads that time out are cancelled. Without a ``version``, the counter is read as the newest.
+    requests that time out are cancelled.
     """
-    call, _, name = key.rpartition("/")
-    is_cancelled_read = name == "Canceled" and call.endswith(("/Range", "/RangeStream"))
-    if is_cancelled_read and (version is None or version >= _CANCELLED_READS_SINCE):
-        return _CANCELLED_READ
-    return BY_METRIC_NAME.get(name)
+    return _GIVEN_UP if name == _GIVEN_UP.metric else BY_METRIC_NAME.get(name)
+
+
+def code_of_counter(key: str) -> Code | None:
+    """Return what an error counter such as ``etcdserverpb.KV/Range/Canceled`` stands for."""
+    name = key.rpartition("/")[2]
+    return code_of_request(name) if key.startswith(_PROMPT_CALLS) else BY_METRIC_NAME.get(name)
 
 
 # Errors of api/v3rpc/rpctypes/error.go that indicate a fault on the member itself.

@@ -4,7 +4,8 @@ import pytest
 from tests.core.detect.scrapes import counter_of
 from tests.core.detect.windows import ago, was_away, window
 
-from etcdscope.core.detect.facts.answers import failures, requests_may_fail
+from etcdscope.core.detect.facts.answers import failures, is_fault_of_etcd, requests_may_fail
+from etcdscope.model.knowledge.grpc_codes import code_of_counter
 from etcdscope.model.signal import (
     EVENTS_SENT,
     GRPC_ERRORS,
@@ -136,7 +137,7 @@ def lasting_failures(steps, signals):
         pytest.param({"Txn": [100] * 6}, {"Txn/Internal": [5] * 6}, {}, id="retries hide so few"),
         pytest.param({"Put": [900] * 4}, {"Put/Unavailable": [0, 0, 0, 900]}, {}, id="one burst"),
         pytest.param({"Put": [90] * 5}, {"Put/Unavailable": [90] * 4 + [0]}, {}, id="over"),
-        pytest.param({"Put": [90] * 6}, {"Put/Canceled": [90] * 6}, {}, id="the client gave up"),
+        pytest.param({"Put": [90] * 6}, {"Put/Canceled": [90] * 6}, {"writes": 1}, id="given up"),
         pytest.param({"Put": [90] * 6}, {"Put/NotFound": [90] * 6}, {"writes": 1}, id="lost lease"),
         pytest.param(
             {"Range": [20] * 12},
@@ -194,3 +195,13 @@ def test_the_progress_of_watchers_is_no_cancellation(progress, new_watchers):
     }
 
     assert lasting_failures(6, signals) == {}
+
+
+@pytest.mark.parametrize("code", ["Unknown", "Canceled"])
+def test_requests_that_clients_give_up_are_a_fault_of_etcd_under_either_code(code):
+    assert is_fault_of_etcd(code)
+    assert code_of_counter(f"etcdserverpb.Lease/LeaseGrant/{code}").at_fault == "server"
+
+
+def test_a_client_that_stops_waiting_for_a_lock_is_usual():
+    assert code_of_counter("v3lockpb.Lock/Lock/Canceled").at_fault == "usual"

@@ -17,8 +17,11 @@ from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.facts.scrapes import rare_scrapes_hold, scraped_members
 from etcdscope.model.disruption import MOST, Requests
 from etcdscope.model.knowledge.behaviours import WATCH_RESPONSES_ADD_UP
-from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, Code, code_of_counter
-from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.knowledge.grpc_codes import (
+    Code,
+    code_of_counter,
+    code_of_request,
+)
 from etcdscope.model.signal import (
     EVENTS_SENT,
     GRPC_ERRORS,
@@ -26,7 +29,6 @@ from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     PARTNER_POLLS,
     SERIALIZABLE_SECONDS,
-    VERSION,
     WATCH_REQUESTS,
     WATCH_RESPONSES,
     WATCHERS,
@@ -65,7 +67,6 @@ METHODS: Final[Mapping[Requests, tuple[str, ...]]] = {
 }
 _DENIED_READ: Final = f"{_KV}/Range/PermissionDenied"
 _READ_WITHOUT_USER: Final = f"{_KV}/Range/InvalidArgument"
-_NO_FAILURE: Final = ("OK", "Canceled")
 
 
 class _Step(NamedTuple):
@@ -125,16 +126,15 @@ def failure_keys(window: Window, member: str, requests: Requests) -> list[str]:
         key
         for key, code in error_codes(window, member)
         if key.rpartition("/")[0] in METHODS[requests]
-        if code.at_fault != "usual" or code.metric not in _NO_FAILURE
+        if code.metric != "OK"
         if code.metric != "NotFound" or requests is Requests.WRITES
     ]
 
 
 def error_codes(window: Window, member: str) -> Iterator[tuple[str, Code]]:
-    """Yield the member's error counters, each with its meaning in the member's release."""
-    if keys := window.keys(member, GRPC_ERRORS):
-        version = version_of(window.string(member, VERSION, within=VERSION.keep)) or ()
-        yield from ((key, code) for key in keys if (code := code_of_counter(key, version)))
+    """Return the member's error counters, each with its meaning."""
+    keys = window.keys(member, GRPC_ERRORS)
+    return ((key, code) for key in keys if (code := code_of_counter(key)))
 
 
 @cached_per_window
@@ -170,8 +170,8 @@ def few_denied_reads(window: Window, member: str) -> float:
 
 
 def is_fault_of_etcd(code: str) -> bool:
-    """Return whether a gRPC code, as metrics name it, means that the server has failed."""
-    return code in BY_METRIC_NAME and BY_METRIC_NAME[code].at_fault == "server"
+    """Return whether a request's gRPC code, as metrics name it, means that the server has failed."""
+    return (meaning := code_of_request(code)) is not None and meaning.at_fault == "server"
 
 
 def etcd_may_fail_requests(window: Window) -> bool:

@@ -33,7 +33,7 @@ REFUSAL_GAP_ENTRIES = thresholds.APPLY_REFUSAL_ENTRIES
 # at no more than this rate.
 MONITOR_CALLS_PER_SECOND = 2.5
 MONITOR_METHODS = frozenset({"Range", "Status", "MemberList", "Authenticate", "HashKV"})
-# A client with a short timeout causes these. Before 3.6, etcd counts cancelled reads as Unknown.
+# A client with a short timeout causes these.
 _CLIENT_TIMEOUT_CODES = frozenset({"DEADLINE_EXCEEDED", "UNKNOWN", "CANCELLED"})
 # What the clients lack if authentication rejects them, and etcd's error, by code.
 _MISSING_CREDENTIALS = {

@@ -65,7 +65,7 @@ def calls(method: str, code: str, rate: float, of: float = 20.0) -> dict[Any, An
         pytest.param(calls("Range", "OutOfRange", 5), [], id="normal: some lists expire"),
         pytest.param(calls("Range", "OutOfRange", 20), "critical", id="no revision is left"),
         pytest.param(calls("Put", "NotFound", 20), "critical", id="the leases are gone"),
-        pytest.param(calls("Range", "Canceled", 20), [], id="normal: cancelled"),
+        pytest.param(calls("Range", "Canceled", 3), [], id="normal: some are cancelled"),
         pytest.param(calls("Range", "Unavailable", 1, of=2), "warning", id="beside a monitor"),
         pytest.param(calls("Put", "NoSuchCode", 20), [], id="a code of the future"),
     ],
@@ -81,11 +81,13 @@ def test_errors_rise(told: dict[Any, Any], expected: str | list[str]) -> None:
         pytest.param("3.7.1", "RangeStream", 20, 0, "critical", id="all lists are cancelled"),
         pytest.param("3.6.14", "Range", 6, 0, "warning", id="many reads"),
         pytest.param("3.6.14", "Range", 3, 0, None, id="one impatient client"),
-        pytest.param("3.6.14", "Put", 20, 0, None, id="writes have codes of their own"),
-        pytest.param("3.5.30", "Range", 20, 0, None, id="an earlier release"),
+        pytest.param("3.7.5", "Put", 18, 2, "critical", id="all writes time out"),
+        pytest.param("3.7.5", "Txn", 6, 0, "warning", id="many writes"),
+        pytest.param("3.7.5", "Txn", 3, 0, None, id="one impatient writer"),
+        pytest.param("", "Range", 20, 0, "critical", id="the version is not shown"),
     ],
 )
-def test_from_3_6_on_a_cancelled_read_has_failed(version, method, cancelled, timed_out, expected):
+def test_a_cancelled_request_has_failed(version, method, cancelled, timed_out, expected):
     told = calls(method, "Canceled", cancelled) | {VERSION: version}
     told[GRPC_ERRORS] |= calls(method, "DeadlineExceeded", timed_out)[GRPC_ERRORS]
 

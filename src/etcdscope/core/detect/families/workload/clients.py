@@ -145,7 +145,8 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
              and their share of the method's calls; errors that etcdscope's own calls get. Server
              errors (Unavailable, Internal, DataLoss, ResourceExhausted) count from 5 %.
              DeadlineExceeded and Unknown count from 20 %, since impatient clients cause them.
-             From etcd 3.6 on, so does Canceled for reads, which most of their timeouts get.
+             So does Canceled, which most timeouts get: those of reads from etcd 3.6 on, and
+             those of writes, logins and new leases from 3.7 on.
              Client errors (InvalidArgument, PermissionDenied, …) count from 20 % as info, and only
              if there are three times as many as before. Each kind of request is also
              checked by itself, however quiet the cluster is: ten failures in seven seconds or more
