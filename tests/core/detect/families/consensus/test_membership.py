@@ -27,6 +27,7 @@ from etcdscope.model.signal import (
     RAFT_COMMIT,
     RAFT_LEAD,
     RAFT_STATE,
+    VERSION,
 )
 from etcdscope.model.timeseries.window import Window
 
@@ -358,3 +359,26 @@ def test_refused_membership_changes_are_reported_in_advance(
     seen: Window, said: list[tuple[str, str]]
 ) -> None:
     assert found(reconfiguration_refused, seen) == said
+
+
+@pytest.mark.parametrize(
+    ("version", "members", "cut_off", "is_refused"),
+    [
+        ("3.5.29", "m1 m2 m3 m4 m5", "m3", True),
+        ("3.6.10", "m1 m2 m3 m4 m5", "m3", True),
+        ("3.5.30", "m1 m2 m3 m4 m5", "m3", False),
+        ("3.6.11", "m1 m2 m3 m4 m5", "m3", False),
+        ("3.7.0", "m1 m2 m3 m4 m5", "m3", False),
+        ("", "m1 m2 m3 m4 m5", "m3", False),
+        ("3.7.0", "m1 m2 m3 m4 m5", "m3 m4", True),
+        ("3.7.0", "m1 m2 m3", "m3", True),
+        ("3.8.0", "m1 m2 m3", "m3", False),
+    ],
+)
+def test_later_releases_add_a_member_if_the_new_quorum_is_connected(
+    version, members, cut_off, is_refused
+):
+    inactive = {peer: ago((31, 0.0), (1, 0.0)) for peer in cut_off.split()}
+    seen = window({"m1": LEADS | {VERSION: version, ACTIVE_PEERS: inactive}}, members=members)
+
+    assert found(reconfiguration_refused, seen) == [("cluster", "info")] * is_refused

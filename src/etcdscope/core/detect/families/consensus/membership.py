@@ -21,7 +21,7 @@ from etcdscope.core.detect.facts.member_lists import (
     stable_member_list,
 )
 from etcdscope.core.detect.facts.place import detect_platform
-from etcdscope.core.detect.facts.releases import UPGRADED, upgrade_variant
+from etcdscope.core.detect.facts.releases import UPGRADED, holds, upgrade_variant
 from etcdscope.core.detect.facts.replication import has_applied
 from etcdscope.core.detect.inquiry import Inquiry
 from etcdscope.core.detect.observed import observed
@@ -33,6 +33,7 @@ from etcdscope.model.disruption import Requests
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.behaviours import (
+    ADDING_NEEDS_ALL_VOTERS,
     CHECKS_NEW_MEMBERS,
     COUNTS_REFUSALS,
     LEARNER_READY_RATIO,
@@ -522,8 +523,8 @@ def learners_at_maximum(window: Window, limits: Limits) -> Iterator[Finding]:
         on_any_subject("membership-changing"),
     ),
     kubernetes="no membership changes",
-    impact="etcd refuses to add, remove or promote members until all of them are connected. This"
-    " protects the quorum.",
+    impact="etcd refuses to add a member until enough voters are connected, and may refuse to"
+    " remove or promote one. This protects the quorum.",
     runbook=(
         Step("Bring the missing member back, or remove it: etcd allows that."),
         Step("Wait five seconds after its return: etcd requires it to be connected for that long."),
@@ -533,20 +534,23 @@ def reconfiguration_refused(window: Window, limits: Limits) -> Iterator[Finding]
     """etcd would refuse a membership change at present.
 
     Signal:  voters that answer etcdscope but not the leader, and voters that never started, checked
-             by the rules of --strict-reconfig-check (on by default).
+             by the rules of --strict-reconfig-check (on by default). From etcd 3.5.30 and 3.6.11
+             on, the quorum of the larger cluster must be connected. Before, all voters must.
     Source:  /metrics of the leader (active peers); Cluster.MemberList.
     Means:   member add fails with "unhealthy cluster" or "not enough started members".
     Next:    The missing voter has an incident of its own. This one reports the effect on
              membership changes.
     """
     leader_id = leader(window)
-    disconnected = [
-        v.id
-        for v in window.voters
-        if v.id != leader_id and _is_disconnected_from_leader(window, leader_id, v.id)
-    ]
+    peers = [v for v in window.voters if v.id != leader_id]
+    disconnected = [v.id for v in peers if _is_disconnected_from_leader(window, leader_id, v.id)]
     started = sum(v.started for v in window.voters)
     needed = (len(window.voters) + 1) // 2 + 1  # IsReadyToAddVotingMember in membership/cluster.go
+    connected = 1 + sum(
+        v.started and window.number(leader_id, ACTIVE_PEERS, v.id) != 0 for v in peers
+    )
+    if connected >= needed and not holds(window, leader_id, ADDING_NEEDS_ALL_VOTERS):
+        disconnected = []
     too_few_started = started < needed and len(window.voters) > 1
     if not leader_id or not (disconnected or too_few_started):
         return
