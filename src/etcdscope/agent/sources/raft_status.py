@@ -132,7 +132,7 @@ def parse(status: RaftStatus) -> Iterator[Observation]:
     yield Observation(RAFT_APPLIED, status.applied)
     if status.raft_state == "StateLeader":
         yield Observation(LEAD_TRANSFEREE, member_id(status.leadtransferee))
-    for peer, progress in status.progress.items():  # the leader's own match is its last index
+    for peer, progress in status.progress.items():  # the leader has a match of its own
         yield Observation(PROGRESS_MATCH, progress.match, peer)
         if peer != status.id:
             yield Observation(PROGRESS_STATE, progress_state(progress.state), peer)

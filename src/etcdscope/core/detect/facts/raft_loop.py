@@ -20,14 +20,18 @@ from etcdscope.core.detect.facts.peer_traffic import sizes_at
 from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.core.detect.facts.waits import waits
-from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP
+from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP, OWN_MATCH_IS_UNSAVED
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
+    APPLIED_INDEX,
     LEADER,
+    METRICS_SECONDS,
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
     PROGRESS_MATCH,
+    PROPOSALS_FAILED,
+    PROPOSALS_PENDING,
     RAFT_APPLIED,
     RAFT_COMMIT,
     RAFT_LEAD,
@@ -136,12 +140,12 @@ def _polls_span(window: Window, polls: Sequence[float], min_seconds: float) -> b
 
 def _unsent_entries(window: Window, member: str, applied: float, since: float) -> float:
     """Return the entries of a leader that sends nothing, not even heartbeats, to its followers."""
-    last_indexes = window.numbers(member, PROGRESS_MATCH, member, over=RAFT_HANG_SECONDS)
-    if (
-        not last_indexes
-        or min(last_indexes) <= applied
-        or window.string(member, RAFT_LEAD) != member
-    ):
+    matches = window.numbers(member, PROGRESS_MATCH, member, over=RAFT_HANG_SECONDS)
+    if not matches or window.string(member, RAFT_LEAD) != member:
+        return 0.0
+    if min(matches) > applied:
+        entries = matches[-1] - applied
+    elif not (entries := _unsaved_proposals(window, member, applied, since)):
         return 0.0
     peers = [
         m.id
@@ -150,7 +154,28 @@ def _unsent_entries(window: Window, member: str, applied: float, since: float) -
     ]
     over = min(window.now - since, TWO_SCRAPES_SECONDS)
     silent = all(_keepalives_sent(window, member, peer, over) is not None for peer in peers)
-    return last_indexes[-1] - applied if silent and len(peers) + 1 >= window.quorum else 0.0
+    return entries if silent and len(peers) + 1 >= window.quorum else 0.0
+
+
+def _unsaved_proposals(window: Window, member: str, applied: float, since: float) -> float:
+    """Return the proposals that have been pending for long, although none waits to be applied.
+
+    From etcd 3.6 on, raft's status shows a leader's entries only once they are saved, or once a
+    quorum of the others has them. For a single member, nothing but these proposals shows them.
+    """
+    pending = [p for p in window.samples(member, PROPOSALS_PENDING) if p.at > since]
+    if not any(p.value for p in pending) or holds(window, member, OWN_MATCH_IS_UNSAVED):
+        return 0.0
+    # Behind a defragmentation or a large transaction, proposals are pending although saved.
+    indexes = window.samples(member, APPLIED_INDEX)
+    idle_since = next((p.at for p in indexes if p.value >= applied), inf)
+    if (first := next((p for p in pending if p.value and p.at > idle_since), None)) is None:
+        return 0.0
+    read_by = first.at + max(window.numbers(member, METRICS_SECONDS, over=inf), default=0.0)
+    polls = [at for at in _polls_without_progress(window, member) if at > read_by]
+    failed = Measurements(window, member).increase(PROPOSALS_FAILED, over=window.now - first.at)
+    is_stuck = (pending[-1].value or failed) and _polls_span(window, polls, RAFT_HANG_SECONDS)
+    return max(pending[-1].value, first.value) if is_stuck else 0.0
 
 
 def _waits_for(window: Window, peer: str, leader_id: str, since: float) -> bool:

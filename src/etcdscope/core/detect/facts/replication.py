@@ -1,4 +1,7 @@
-"""The replication lag of followers: the leader's last index and each follower's match index."""
+"""The replication lag of followers: the leader's last index and each follower's match index.
+
+From etcd 3.6 on, the leader's is the last that it has saved, so a follower may be ahead of it.
+"""
 
 from bisect import bisect_right
 from itertools import pairwise
@@ -158,7 +161,7 @@ def replication_delay(window: Window, leader_id: str, member: str) -> float | No
         or (rate := (leader_log[-1].value - leader_log[0].value) / span) < MIN_WRITES_PER_SECOND
     ):
         return None
-    return median(last - match for _, last, match in rows) / rate
+    return max(median(last - match for _, last, match in rows), 0.0) / rate
 
 
 def lag_evidence(

@@ -3,17 +3,23 @@
 import pytest
 from tests.core.detect.windows import Signals, ago, counted, found, window
 
+from etcdscope.core.detect.facts.replication import replication_delay
 from etcdscope.core.detect.families.disks.disk import storage_stalled_together
 from etcdscope.core.detect.families.disks.hang import disk_hung
 from etcdscope.model.signal import (
+    APPLIED_INDEX,
     LEADER,
     LOOP_LAG,
+    PROGRESS_MATCH,
+    PROPOSALS_FAILED,
+    PROPOSALS_PENDING,
     RAFT_APPLIED,
     RAFT_COMMIT,
     RAFT_LEAD,
     RAFT_STATE,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
+    VERSION,
     WAL_FSYNC,
 )
 
@@ -163,3 +169,41 @@ def test_a_hang_is_not_put_on_one_disk_while_no_other_member_saves_anything(othe
     (finding,) = disk_hung(window({"m1": others, "m2": STANDS, "m3": others}))
 
     assert finding.summary.endswith("so their disks may hang too") is may_hang
+
+
+# As measured on etcd 3.7.5, whose fdatasync was blocked: no index shows the entry that waits.
+ALONE = raft([22, *[23] * 13], [22, *[23] * 13]) | {
+    RAFT_LEAD: ["m1"] * 14,
+    PROGRESS_MATCH: {"m1": [22, *[23] * 13]},
+    APPLIED_INDEX: [22, *[23] * 13],
+    PROPOSALS_PENDING: ago((4.0, 1.0), (1.0, 1.0)),
+    VERSION: "3.7.5",
+}
+GIVEN_UP = {PROPOSALS_PENDING: ago((4.0, 1.0), (1.0, 0.0))}
+
+
+@pytest.mark.parametrize(
+    ("changed", "hangs"),
+    [
+        pytest.param({}, True, id="3.7"),
+        pytest.param({VERSION: "3.6.18"}, True, id="3.6"),
+        pytest.param(
+            GIVEN_UP | {PROPOSALS_FAILED: ago((4.0, 0.0), (1.0, 1.0))}, True, id="it has timed out"
+        ),
+        pytest.param(GIVEN_UP, False, id="its response was about to be sent"),
+        pytest.param({PROPOSALS_PENDING: ago((4.0, 0.0), (1.0, 0.0))}, False, id="idle"),
+        pytest.param({PROPOSALS_PENDING: ago((4.0, 0.0), (0.2, 1.0))}, False, id="a new write"),
+        pytest.param({APPLIED_INDEX: [22] * 14}, False, id="it waits to be applied"),
+        pytest.param({APPLIED_INDEX: [22] * 13 + [23]}, False, id="it waited until just now"),
+    ],
+)
+def test_pending_proposals_show_the_hung_disk_of_a_single_member(changed, hangs):
+    seen = window({"m1": ALONE | changed}, members="m1")
+
+    assert found(disk_hung, seen) == [("m1", "critical")] * hangs
+
+
+def test_a_follower_that_saves_sooner_than_its_leader_has_no_negative_delay():
+    matches = {"m1": [*range(100, 500, 50)], "m2": [*range(110, 510, 50)]}
+
+    assert replication_delay(window({"m1": {PROGRESS_MATCH: matches}}), "m1", "m2") == 0

@@ -89,9 +89,9 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  raft's applied index stands still and no fsync completes, while /debug/vars still
              answers. In addition, one of these holds: its commit index is ahead; or raft and
              Maintenance.Status name different leaders; or raft's leader stepped down long ago; or
-             it leads, has new entries and sends nothing; or it leads although its followers gave it
-             up long ago. Or the histogram of an otherwise fast disk has counted an fsync of that
-             length for the second time in 90 s.
+             it leads, has new entries or pending proposals and sends nothing; or it leads although
+             its followers gave it up long ago. Or the histogram of an otherwise fast disk has
+             counted an fsync of that length for the second time in 90 s.
     Source:  raft.status at /debug/vars, which raft's own goroutine serves. WAL writes, ticks and
              the indexes of Status share another goroutine (server/etcdserver/raft.go).
              etcd_disk_wal_fsync_duration_seconds.
