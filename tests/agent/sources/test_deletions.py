@@ -1,9 +1,14 @@
 """A deletion that an outage follows. tests/system/live/test_deletions.py compares real keys."""
 
+from contextlib import nullcontext
+from types import SimpleNamespace
+
 import pytest
 from tests.core.detect.windows import NOW, window
 
+from etcdscope.agent.sources import deletions
 from etcdscope.agent.sources.deletions import DeletionSource
+from etcdscope.agent.sources.registry import deleted_keys
 from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.core.detect.families.database.deletions import keys_deleted
 from etcdscope.model import signal as signals
@@ -77,3 +82,28 @@ async def test_a_restore_is_no_deletion(was_scraped, revision, compacted):
     await member.scrape(3600, 250, revision, started=NOW, compacted=compacted)
 
     assert (member.compared, keys_deleted(member.window)) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("version", "keys_only"), [("3.6.18", True), ("3.7.0", False), ("3.8.0", False), ("", False)]
+)
+async def test_values_are_read_unless_the_keys_alone_are_known_to_show_their_leases(
+    monkeypatch, version, keys_only
+):
+    asked = []
+
+    def comparison(reader, **options):
+        asked.append(options["keys_only"])
+        raise EtcdError(Failure.REFUSED, "Connection refused.")
+
+    monkeypatch.setattr(deleted_keys, "KeyComparison", comparison)
+    monkeypatch.setattr(deletions, "filler_prefixes", lambda *_: ())
+    seen = window({"m1": {signals.VERSION: version}}, members="m1")
+    source = DeletionSource(
+        lambda *_: nullcontext(), Member(), lambda: seen, lambda: keys_deleted.limits, tuple
+    )
+
+    with pytest.raises(EtcdError):
+        await source._compare(SimpleNamespace(member="m1"), 100, is_new=True)
+
+    assert asked == [keys_only]

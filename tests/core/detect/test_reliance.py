@@ -40,10 +40,18 @@ def test_a_learner_that_counts_its_refusals_is_evaluated(version, code):
 @pytest.mark.parametrize(
     ("version", "why", "remedy"),
     [
-        ("3.4.45", "runs etcd 3.4.45", "upgrade etcd to 3.5.28 or later"),
-        ("3.5.27", "runs etcd 3.5.27", "upgrade etcd to 3.5.28 or later"),
-        ("3.6.8", "runs etcd 3.6.8", "upgrade etcd to 3.6.9 or later"),
-        ("", "does not show its version", ""),
+        (
+            "3.4.45",
+            "runs etcd 3.4.45, and only in some versions",
+            "upgrade etcd to 3.5.28 or later",
+        ),
+        (
+            "3.5.27",
+            "runs etcd 3.5.27, and only in some versions",
+            "upgrade etcd to 3.5.28 or later",
+        ),
+        ("3.6.8", "runs etcd 3.6.8, and only in some versions", "upgrade etcd to 3.6.9 or later"),
+        ("", "does not show its version, on which this depends:", ""),
     ],
 )
 def test_any_other_learner_is_a_blind_spot_and_the_voters_are_none(version, why, remedy):
@@ -54,10 +62,7 @@ def test_any_other_learner_is_a_blind_spot_and_the_voters_are_none(version, why,
     assert not learner_refuses_clients(seen)
     assert (spot.subject, spot.hides) == (Subject.member("m3"), ("learner-refuses-clients",))
     assert spot.remedy == remedy
-    assert spot.why == (
-        f"m3 {why}, and only in some versions"
-        " a member counts the calls that it refuses as a learner"
-    )
+    assert spot.why == (f"m3 {why} a member counts the calls that it refuses as a learner")
 
 
 def test_a_newer_series_is_one_blind_spot():

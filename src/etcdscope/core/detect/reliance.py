@@ -37,12 +37,16 @@ def version_blind_spots(window: Window, detectors: Sequence[Detector]) -> Iterat
                 lacking.setdefault(member, {})[one.id] = behaviour
     for member, by_detector in lacking.items():
         version, behaviour = versions[member], next(iter(by_detector.values()))
-        runs = f"runs etcd {version_text(version)}" if version else "does not show its version"
+        why = (
+            f"runs etcd {version_text(version)}, and only in some versions"
+            if version
+            else "does not show its version, on which this depends:"
+        )
         better = behaviour.first_after(version) if version else None
         yield BlindSpot(
             SOURCE,
             Subject.member(member),
-            f"{window.label(member)} {runs}, and only in some versions {behaviour.about}",
+            f"{window.label(member)} {why} {behaviour.about}",
             f"upgrade etcd to {version_text(better)} or later" if better else "",
             tuple(sorted(by_detector)),
         )

@@ -170,7 +170,7 @@ def few_denied_reads(window: Window, member: str) -> float:
 
 
 def is_fault_of_etcd(code: str) -> bool:
-    """Return whether a request's gRPC code, as metrics name it, means that the server has failed."""
+    """Return whether a request's code, as metrics name it, means that the server has failed."""
     return (meaning := code_of_request(code)) is not None and meaning.at_fault == "server"
 
 
