@@ -257,7 +257,7 @@ def _storage(of: str) -> tuple[timeseries.Panel, ...]:
 
 def _requests(of: str) -> tuple[timeseries.Panel, ...]:
     unary = f'{of}, grpc_type="unary"'
-    codes = "DataLoss|DeadlineExceeded|Internal|ResourceExhausted|Unavailable|Unknown"
+    codes = "Canceled|DataLoss|DeadlineExceeded|Internal|ResourceExhausted|Unavailable|Unknown"
     failed = f'{unary}, grpc_code=~"{codes}"'
     started = _rate(f"grpc_server_started_total{{{unary}}}")
     handled = _rate(f"grpc_server_handled_total{{{failed}}}")
