@@ -130,7 +130,7 @@ COUNTS_REFUSALS: Final = Behaviour(
     {_ANY: False, (3, 5, 28): True, (3, 6, 0): False, (3, 6, 9): True},
 )
 LEARNER_REFUSAL_CODE: Final = Behaviour(
-    "the gRPC code of that refusal",
+    "the gRPC code with which a learner refuses a call",
     "api/v3rpc/rpctypes/error.go",
     {_ANY: "Unavailable", (3, 6, 0): "FailedPrecondition"},
 )
@@ -207,7 +207,7 @@ STORES_HASHES: Final = Behaviour(
     _since((3, 5, 5)),
 )
 STORES_ONLY_RIGHT_HASHES: Final = Behaviour(
-    "it keeps no hash after an interrupted compaction, which would be wrong",
+    "a member keeps no hash after an interrupted compaction, which would be wrong",
     "server/storage/mvcc/kvstore.go",
     _since((3, 5, 10)),
 )
@@ -282,12 +282,12 @@ KNOWN_LOG_MESSAGES: Final = Behaviour(
 # --- Membership ---
 
 CHECKS_NEW_MEMBERS: Final = Behaviour(
-    "etcd adds a member only if enough voters have started and are connected",
+    "a member can be added only if enough voters have started and are connected",
     "server/etcdserver/server.go",
     _ALWAYS,
 )
 ADDING_NEEDS_ALL_VOTERS: Final = Behaviour(
-    "all voters must be connected for that, not only the quorum of the larger cluster",
+    "adding a member needs all voters connected, not only the quorum of the larger cluster",
     "server/etcdserver/server.go",
     {_ANY: True, (3, 5, 30): False, (3, 6, 0): True, (3, 6, 11): False},
 )
