@@ -24,7 +24,6 @@ from etcdscope.core.detect.facts.deletions import (
     last_deletion,
     resumed_drop,
 )
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.families.database.deletions import description_in, keys_deleted
 from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Incident
@@ -33,6 +32,7 @@ from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import COMPACT_REVISION, KEY_DELETION, KEYS
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import (
     COMMON_PREFIX,

@@ -8,7 +8,6 @@ from typing import Any, Final, Literal, TypedDict, TypeVar, Unpack
 from msgspec import Struct, field
 
 from etcdscope.core.detect.causality import Relation
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.inquiry import Inquiry
 from etcdscope.core.detect.traits import Trait
 from etcdscope.model.cluster import Member
@@ -23,6 +22,7 @@ from etcdscope.model.source import (
     MEASURING_SOURCES,
     SourceName,
 )
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.vitals import VitalName
 

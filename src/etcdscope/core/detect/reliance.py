@@ -4,11 +4,11 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from etcdscope.core.detect.detector import Detector
-from etcdscope.core.detect.facts.releases import member_version
 from etcdscope.model.finding import CLUSTER, BlindSpot, Subject
 from etcdscope.model.knowledge.behaviours import NEWEST_KNOWN_SERIES, Behaviour, is_newer_series
 from etcdscope.model.knowledge.version import series_text, version_text
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.versions import member_version
 from etcdscope.model.timeseries.window import Window
 
 SOURCE: Final = "etcd-internals"

@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from etcdscope.core.detect.facts.liveness import responds
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.facts.scrapes import rare_scrapes_hold, scraped_members
 from etcdscope.model.disruption import MOST, Requests
 from etcdscope.model.knowledge.behaviours import WATCH_RESPONSES_ADD_UP
@@ -36,6 +35,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS, Measurements
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Retries hide fewer failures than this share. From the second one on, next to nothing succeeds.

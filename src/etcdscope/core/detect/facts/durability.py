@@ -4,7 +4,6 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.core.detect.facts.flags import flags
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.model.finding import Evidence
 from etcdscope.model.knowledge.behaviours import SKIPPED_FSYNCS_ARE_UNCOUNTED
 from etcdscope.model.reading import Histogram
@@ -19,6 +18,7 @@ from etcdscope.model.signal import (
     Signal,
     Unit,
 )
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window
 
 # The flag takes effect after a new WAL has been synced once (server/etcdserver/bootstrap.go).

@@ -17,7 +17,6 @@ from etcdscope.core.detect.facts.flags import longest_election_timeout
 from etcdscope.core.detect.facts.liveness import responds
 from etcdscope.core.detect.facts.member_lists import recently_removed
 from etcdscope.core.detect.facts.peer_traffic import sizes_at
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.core.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.core.detect.facts.waits import waits
 from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP, OWN_MATCH_IS_UNSAVED
@@ -40,6 +39,7 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
 )
 from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 
 # With slow fsyncs of 1.2 s, raft still advances every 1.2 s. If it stalls for longer while entries

@@ -8,7 +8,6 @@ from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes
 from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.facts.liveness import responds
 from etcdscope.core.detect.facts.peer_traffic import sizes_at
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.model.knowledge.behaviours import ONE_RAFT_LOOP
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import (
@@ -32,6 +31,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.status import MemberStatus
 from etcdscope.model.timeseries.measurements import Growth, Measurements, Unknown
 from etcdscope.model.timeseries.series import Point
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
 
 # etcd restarts within seconds. One failed scrape is therefore not a fault, nor are two in a row if

@@ -18,11 +18,11 @@ from etcdscope.core.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.core.detect.facts.place import detect_platform
-from etcdscope.core.detect.facts.releases import member_version
 from etcdscope.model.knowledge.behaviours import ANNOUNCES_SHUTDOWN
 from etcdscope.model.knowledge.place import KUBEADM, STATIC_POD_PLATFORMS
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.versions import member_version
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING
 

@@ -20,7 +20,6 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from etcdscope.core.detect.facts.releases import holds
 from etcdscope.model.knowledge.behaviours import STORES_HASHES, STORES_ONLY_RIGHT_HASHES
 from etcdscope.model.signal import (
     COMPACT_REVISION,
@@ -33,6 +32,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window
 
 

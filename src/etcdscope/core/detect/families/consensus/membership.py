@@ -21,7 +21,7 @@ from etcdscope.core.detect.facts.member_lists import (
     stable_member_list,
 )
 from etcdscope.core.detect.facts.place import detect_platform
-from etcdscope.core.detect.facts.releases import UPGRADED, holds, upgrade_variant
+from etcdscope.core.detect.facts.releases import UPGRADED, upgrade_variant
 from etcdscope.core.detect.facts.replication import has_applied
 from etcdscope.core.detect.inquiry import Inquiry
 from etcdscope.core.detect.observed import observed
@@ -56,6 +56,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.status import Condition
 from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window
 
 # A member that is added by a tool starts within seconds.
