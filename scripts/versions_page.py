@@ -34,8 +34,9 @@ incident from that inference.
   etcdscope then relies only on what is the same in all versions.
 
 On a newer series, these causes are not reported: {causes}.
-etcdscope then also makes no [dry run of the next start](restarts.md), and uses no hashes that
-members have stored.
+etcdscope then also makes no [dry run of the next start](restarts.md), uses no hashes that members
+have stored, and does not measure [the links](health.md#the-status-of-a-link). A cut between two
+followers then goes unnoticed, and `ok-to-stop` says that it could not check their link.
 
 In the tables, *assumed* means that etcdscope expects a newer series to behave as {newest} does.
 That is so for the API and for defaults, and where a change would cost evidence but invent no fault.

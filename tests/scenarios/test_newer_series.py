@@ -39,6 +39,7 @@ def test_a_healthy_cluster_is_healthy_and_has_one_blind_spot_for_its_series(opti
     [
         ("m2 killed", "member-down"),
         ("m2,m3 killed", "quorum-lost"),
+        ("m2 isolated", "member-isolated"),
         ("m2 alarm NOSPACE", "quota-exhausted"),
         ("m2 alarm CORRUPT", "alarm-corrupt"),
         ("all db=1.8GiB in_use=1.8GiB", "quota-near"),
@@ -46,6 +47,14 @@ def test_a_healthy_cluster_is_healthy_and_has_one_blind_spot_for_its_series(opti
 )
 def test_the_basic_faults_are_reported(fault, cause):
     assert cause in causes(on_3_8(f"10s  {fault}"))
+
+
+@pytest.mark.parametrize("newer", ["all runs 3.8.0", "all runs 3.7.5; m2 runs 3.8.0"])
+def test_keepalives_of_an_unknown_size_are_no_cut(newer):
+    events = on_3_8(f"0s  {newer}", seconds=60)
+
+    assert any(event.blind_spot and "3.8" in event.blind_spot.why for event in events)
+    assert causes(events) <= {"version-skew"}
 
 
 def test_hung_disks_are_an_outage_without_that_cause():

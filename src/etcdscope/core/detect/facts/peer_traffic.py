@@ -8,15 +8,14 @@ from etcdscope.core.detect.facts.agent_lag import range_widths, total_lag
 from etcdscope.core.detect.facts.arrivals import KEEPALIVE_SENDER_ID, Traffic
 from etcdscope.core.detect.facts.keepalive_sizes import KeepaliveSizes, keepalive_sizes
 from etcdscope.core.detect.facts.liveness import responds
-from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     METRICS_SECONDS,
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
-    VERSION,
     Signal,
 )
+from etcdscope.model.timeseries.versions import member_version
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # This has several stalls of a lossy link, and three scrapes of a healthy cluster.
@@ -32,15 +31,11 @@ def sizes_at(window: Window, member: str) -> KeepaliveSizes | None:
     A peer that does not respond may have been restarted with another version.
     """
     of_peers = {
-        peer.id: _version(window, peer.id) if responds(window, peer.id) else None
+        peer.id: member_version(window, peer.id) if responds(window, peer.id) else None
         for peer in window.members
         if peer.id != member
     }
-    return keepalive_sizes(_version(window, member), of_peers)
-
-
-def _version(window: Window, member: str) -> Version | None:
-    return version_of(window.string(member, VERSION, within=VERSION.keep))
+    return keepalive_sizes(member_version(window, member), of_peers)
 
 
 def scraped_at(window: Window, member: str) -> float | None:
