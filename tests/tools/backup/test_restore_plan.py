@@ -22,6 +22,7 @@ from etcdscope.tools.backup.directory import BackupDirectory
 from etcdscope.tools.backup.restoring.confirmation import restore_checks
 from etcdscope.tools.backup.restoring.plan import restore_plan
 from etcdscope.tools.backup.restoring.results import RestoreRequest
+from etcdscope.tools.backup.restoring.text import plan_lines
 from etcdscope.tools.backup.results import BackupError, no_progress
 
 MEMBERS = tuple(
@@ -269,3 +270,51 @@ def test_the_hint_for_the_data_directory_has_the_form_for_each_member():
     each = "--host-data-dir m1=PATH --host-data-dir m2=PATH --host-data-dir m3=PATH"
 
     assert each in planned("systemd").notes[-1]
+
+
+def running_on(*versions):
+    return running(600, [replace(m, version=v) for m, v in zip(MEMBERS, versions, strict=True)])
+
+
+@pytest.mark.parametrize(
+    ("series", "live", "said"),
+    [
+        ("3.6", running_on(*["3.7.5"] * 3), "It is of etcd 3.6. The cluster runs 3.7.5."),
+        ("3.6", running_on("3.7.5", "3.6.18", ""), "3.6. The cluster runs 3.6.18 and 3.7.5."),
+        ("3.7", DOWN, "It is of etcd 3.7. The version that the cluster runs is unknown."),
+        ("", running_on(*["3.7.5"] * 3), "It does not record its version of etcd. The cluster"),
+    ],
+)
+def test_the_plan_names_the_versions_of_the_snapshot_and_of_the_cluster(series, live, said):
+    plan = planned(live=live, snapshot=replace(SNAPSHOT, series=series))
+
+    assert said in "\n".join(map(str, plan_lines(plan)))
+    assert not any("downgrade" in note for note in plan.notes)
+
+
+def test_the_plan_warns_of_an_etcd_that_is_older_than_the_snapshot():
+    live = running_on("3.7.5", "3.6.18", "3.6.18")
+
+    plan = planned(live=live, snapshot=replace(SNAPSHOT, series="3.7"))
+
+    (warning,) = (note for note in plan.notes if "downgrade" in note)
+    assert warning.startswith("The cluster's etcd 3.6.18 is older than the snapshot")
+
+
+@pytest.mark.parametrize("platform", ["systemd", "kubeadm", "statefulset"])
+@pytest.mark.parametrize(
+    ("series", "bump", "needed"),
+    [
+        ("3.7", None, "etcdutl 3.7 or later"),
+        ("3.5", None, "etcdutl 3.5.10 or later"),
+        ("3.5", 0, "etcdutl 3.5 or later"),
+        ("3.4", None, "etcdctl 3.4.27 or a later 3.4, or etcdutl 3.5.10 or later"),
+        ("3.4", 0, "etcdctl 3.4, or any etcdutl"),
+        ("", None, "etcdutl of the cluster's version, at least 3.5.10"),
+    ],
+)
+def test_the_step_that_restores_names_the_program_that_it_needs(platform, series, bump, needed):
+    plan = planned(platform, snapshot=replace(SNAPSHOT, series=series), bump=bump)
+
+    step = next(one for one in plan.steps if "--initial-cluster-token" in one.run)
+    assert f" {needed}." in step.say

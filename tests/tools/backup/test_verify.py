@@ -16,6 +16,7 @@ from tests.inputs.packings import PACKINGS
 from etcdscope.agent.sources.registry.offline import count_file
 from etcdscope.cli import main
 from etcdscope.clients.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
+from etcdscope.core.runbooks.restore_versions import has_restore_command
 from etcdscope.inputs import zstd
 
 ENTRIES = history([*(Put(b"key-%d" % (n % 9), b"v" * n) for n in range(60)), Put(b"key-0", None)])
@@ -255,3 +256,16 @@ def test_a_restore_names_the_programs_that_it_needs(tmp_path, monkeypatch, capsy
 
     assert main(["backup", "verify", "--restore", str(tmp_path)]) == 3
     assert "etcd and etcdutl on PATH" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("program", "version", "restores"),
+    [("etcdctl", (3, 5, 37), True), ("etcdctl", (3, 6, 0), False), ("etcdutl", (3, 7, 5), True)],
+)
+def test_only_etcdutl_restores_from_3_6_on(program, version, restores):
+    assert has_restore_command(program, version) is restores
+
+
+def test_a_bump_without_a_restore_is_refused(tmp_path, capsys):
+    assert main(["backup", "verify", "--bump-revision=0", str(tmp_path)]) == 3
+    assert "--bump-revision needs --restore" in capsys.readouterr().err

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import App, Parameter
 
 from etcdscope.cli import NOT_CHECKED
-from etcdscope.cli.commands.backup_restore import confirm, restore, unpack
+from etcdscope.cli.commands.backup_restore import checked_revision, confirm, restore, unpack
 from etcdscope.cli.flags.access import Cluster, Output
 from etcdscope.cli.flags.backup_location import InstanceRole, location_of
 from etcdscope.cli.flags.identity import IdentityFiles
@@ -57,6 +57,13 @@ def verify(
             negative="",
         ),
     ] = False,
+    bump_revision: Annotated[
+        int | None,
+        Parameter(
+            help="With --restore: by how much to raise the revision; 0 for not at all. Default: as"
+            " for backup restore."
+        ),
+    ] = None,
     latest: Annotated[
         bool,
         Parameter(
@@ -77,21 +84,24 @@ def verify(
     """
     from etcdscope.inputs.age import read_identities
     from etcdscope.tools.backup.text import snapshot_lines, summary_lines
-    from etcdscope.tools.backup.trial_restore import find_programs
+    from etcdscope.tools.backup.trial_restore import trial_restore
     from etcdscope.tools.backup.verify import summarize, verify_location
 
     output.open_log()
     if not snapshots:
         raise SettingsError("backup verify: name a file, a directory or s3://BUCKET/PREFIX.")
     locations = [location_of(text, instance_role=instance_role) for text in snapshots]
-    programs = find_programs() if restore else None
+    if bump_revision is not None and not restore:
+        raise SettingsError("backup verify: --bump-revision needs --restore.")
+    bump = bump_revision and checked_revision(bump_revision, "--bump-revision")
+    trial = trial_restore(bump) if restore else None
     identities = read_identities(identity)
 
     async def verify_all() -> "list[SnapshotReport]":
         reports = []
         for location in locations:
             found = verify_location(
-                location, latest=latest, programs=programs, identities=identities, progress=progress
+                location, latest=latest, trial=trial, identities=identities, progress=progress
             )
             async for report in found:
                 reports.append(report)

@@ -95,8 +95,8 @@ def restore(
     request = RestoreRequest(
         peer_urls=_peer_urls(initial_cluster),
         data_dirs=dict(map(_data_dir, host_data_dir or ())),
-        last_revision=_revision(last_revision or 0, "--last-revision"),
-        bump=bump_revision and _revision(bump_revision, "--bump-revision"),
+        last_revision=checked_revision(last_revision or 0, "--last-revision"),
+        bump=bump_revision and checked_revision(bump_revision, "--bump-revision"),
         access=(*(w for pair in keys for w in pair), *["--s3-instance-role"] * instance_role),
     )
     settings, notices = settings_of(cluster)
@@ -144,9 +144,10 @@ def unpack(
     """
     from etcdscope.inputs.age import read_identities
     from etcdscope.output.terminal.lines import fold
+    from etcdscope.tools.backup.new_data import NewMember
     from etcdscope.tools.backup.restoring.text import unpacked_lines
     from etcdscope.tools.backup.results import BackupError
-    from etcdscope.tools.backup.unpack import NewMember, PinnedSource, unpack_directory, unpack_file
+    from etcdscope.tools.backup.unpack import PinnedSource, unpack_directory, unpack_file
 
     output.open_log()
     if not re.fullmatch(r"[0-9a-f]{64}", sha256):
@@ -163,19 +164,19 @@ def unpack(
             peer_urls=peer_urls[name],
             initial_cluster=initial_cluster,
             token=initial_cluster_token,
-            bump=_revision(bump_revision, "--bump-revision"),
+            bump=checked_revision(bump_revision, "--bump-revision"),
         )
     location = location_of(snapshot, instance_role=instance_role)
     source = PinnedSource(location, sha256, read_identities(identity), progress)
     path = expand_path(target).absolute()
     try:
-        report = run(
+        contents = run(
             unpack_directory(source, path, member) if member else unpack_file(source, path)
         )
     except BackupError as error:
         notice(str(error), "Nothing was unpacked. Do not go on with the next steps.")
         return FAILED
-    output.write(lambda _: fold(unpacked_lines(str(path), report), None))
+    output.write(lambda _: fold(unpacked_lines(str(path), contents), None))
     return 0
 
 
@@ -208,7 +209,7 @@ def confirm(
     output.open_log()
     seconds, lowest = (
         parse_duration(wait, "--wait", allow_zero=True),
-        _revision(revision, "--revision"),
+        checked_revision(revision, "--revision"),
     )
     peer_urls = _peer_urls(initial_cluster)
     settings, notices = settings_of(cluster)
@@ -245,7 +246,7 @@ def _data_dir(text: str) -> tuple[str, str]:
     return name, path.rstrip("/")
 
 
-def _revision(number: int, flag: str) -> int:
+def checked_revision(number: int, flag: str) -> int:
     if not 0 <= number < _MAX_REVISION:
         raise SettingsError(f"{flag} takes a number from 0 to {_MAX_REVISION - 1}.")
     return number

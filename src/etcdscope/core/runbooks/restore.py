@@ -9,8 +9,9 @@ from etcdscope.core.reference.entries import ProcedurePart
 from etcdscope.core.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.core.runbooks.hosts import host_actions
 from etcdscope.core.runbooks.platforms import platform_entry
+from etcdscope.core.runbooks.restore_versions import needed_restorer, usual_bump
 from etcdscope.core.runbooks.values import healthy_voter, member_list
-from etcdscope.model.knowledge.version import USUAL_BUMP, Version, can_bump_revision, version_of
+from etcdscope.model.knowledge.version import Version, can_bump_revision, version_of
 from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts, Plan
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
@@ -38,7 +39,7 @@ _RESTORES: Final = "{etcdutl} snapshot restore "
 _BESIDE: Final = "DATA_DIR-restored"
 _UNPACK: Final = (
     "On each member's host, fetch and verify the snapshot, and unpack it beside the data directory."
-    " This changes no existing data. The host needs etcdscope and etcdutl"
+    " This changes no existing data. The host needs etcdscope, and {restorer}"
 )
 _PREPARE: Final = (
     "Fetch and verify the snapshot, and write it as a plain file, on the machine where the next"
@@ -97,7 +98,7 @@ def revision_bump(cluster: ClusterState, platform: str, wanted: int | None) -> i
     steps = host_actions("restore", cluster, MemberFacts(), platform)
     if not any(step.run.startswith(_RESTORES) for step in steps):
         return 0
-    return _bump(cluster) if wanted is None else wanted
+    return usual_bump(cluster.revision or 0) if wanted is None else wanted
 
 
 def _pinned(
@@ -111,20 +112,28 @@ def _pinned(
     token = f"restored-{snapshot.sha256[:12]}-{pinned.bump}"
     flags = f"--initial-cluster {_members(cluster)} --initial-cluster-token {token}"
     flags += f" --bump-revision {pinned.bump}" * bool(pinned.bump)
-    needs = _needs(pinned)
+    needs, restorer = _needs(pinned), needed_restorer(snapshot.series, pinned.bump)
     if not any(_BESIDE in action.run for action in rest):
         flags += " --mark-compacted" * bool(pinned.bump)
         return (
             replace(verify, say=f"{_PREPARE}{needs}", run=f"{source} {file} {pin}"),
-            *(replace(one, run=one.run.replace("{restore_flags}", flags)) for one in rest),
+            *(_with_restorer(one, restorer, flags) for one in rest),
         )
     run = f"{source} {_BESIDE} --name {{name}} {pin} {flags}"
+    say = _UNPACK.format(restorer=restorer) + needs
     return tuple(
-        replace(action, say=f"{_UNPACK}{needs}", run=run, effects=verify.effects)
+        replace(action, say=say, run=run, effects=verify.effects)
         if action.run.startswith(_RESTORES)
         else action
         for action in rest
     )
+
+
+def _with_restorer(action: Manual, restorer: str, flags: str) -> Manual:
+    if " snapshot restore " not in action.run:
+        return action
+    run = action.run.replace("{restore_flags}", flags)
+    return replace(action, say=f"{action.say} This needs {restorer}.", run=run)
 
 
 def _needs(pinned: PinnedRestore) -> str:
@@ -199,17 +208,12 @@ def _members(cluster: ClusterState) -> str:
     return (cluster.complete and member_list(voters)) or _ANY_LIST
 
 
-def _bump(cluster: ClusterState) -> int:
-    """No revision may repeat, not even one that an earlier bump has produced."""
-    return ((cluster.revision or 0) // USUAL_BUMP + 1) * USUAL_BUMP
-
-
 def _flags(cluster: ClusterState, version: Version | None, tool: str) -> str:
     # The token decides the cluster's ID. With the file's checksum in it, neither a member with
     # old data nor one that was restored from another file can join.
     token = "restored-$(cksum < {snapshot} | cut -d' ' -f1)"  # noqa: S105  # no secret
     flags = f"--initial-cluster {_members(cluster)} --initial-cluster-token {token}"
-    bump = f"--bump-revision {_bump(cluster)} --mark-compacted"
+    bump = f"--bump-revision {usual_bump(cluster.revision or 0)} --mark-compacted"
     if not version or can_bump_revision(version):
         return f"{flags} {bump}"
     if any(map(_only_series_is_known, cluster.members)):

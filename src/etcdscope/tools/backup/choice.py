@@ -14,7 +14,6 @@ from etcdscope.clients.etcd.snapshot_summary import sha256_of
 from etcdscope.clients.etcd.stored_members import StoredMember
 from etcdscope.core.runbooks.chosen_snapshot import ChosenSnapshot
 from etcdscope.inputs.age import Identities
-from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.plan import MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
@@ -123,7 +122,7 @@ class _Reader:
                         saved_at=self._location.saved_at(name),
                         is_dated=bool(cluster_of(address.rpartition("/")[2])),
                         members=_members(path),
-                        series=stored_series(path),
+                        series=contents.series,
                         kubernetes=contents.kubernetes,
                     )
         except (BackupError, OSError) as error:
@@ -134,16 +133,6 @@ class _Reader:
 def file_sha256(path: Path, progress: Progress) -> str:
     with progress("checking SHA-256") as advance:
         return sha256_of(file_chunks(path, advance))
-
-
-def stored_series(path: Path) -> str:
-    """Return the cluster's version, such as 3.5, or "" if the file does not record it."""
-    with BoltFile(path) as file:
-        values = [
-            file.value(one) for one in file.bucket(b"cluster") if one.key == b"clusterVersion"
-        ]
-        version = version_of(bytes(values[0]).decode(errors="replace")) if values else None
-    return f"{version[0]}.{version[1]}" if version else ""
 
 
 def _members(path: Path) -> tuple[MemberFacts, ...]:

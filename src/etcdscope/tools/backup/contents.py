@@ -14,6 +14,7 @@ from etcdscope.clients.etcd import mvcc
 from etcdscope.clients.etcd.bolt.file import BoltFile, Damage, LeafEntry
 from etcdscope.clients.etcd.proto import Message, message
 from etcdscope.clients.etcd.snapshot import is_corrupt_alarm, note_missing_buckets
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.tools.backup.results import Advance
 
 _BATCH: Final = 4096
@@ -27,6 +28,7 @@ class SnapshotContents:
     """``fingerprint``: the sum of ``fingerprint_of`` over the current keys, if it was requested.
 
     ``unleased_hashes``: a stable hash of each current key without a lease, if they were requested.
+    ``series``: the cluster's version, such as 3.5, or "" if the file does not record it.
     """
 
     revision: int = 1  # of a cluster that nobody has written to
@@ -35,6 +37,7 @@ class SnapshotContents:
     nospace_alarm: bool = False
     corrupt_alarm: bool = False
     kubernetes: bool = False  # it has the objects that every API server creates
+    series: str = ""
     unleased_hashes: "array[int]" = field(default_factory=lambda: array("I"))
 
 
@@ -64,6 +67,9 @@ def read_contents(
             contents.corrupt_alarm |= is_corrupt_alarm(entry.key)
         elif bucket in (b"members", b"members_removed") and not _MEMBER_ID.fullmatch(entry.key):
             file.note("the id of a member cannot be decoded", Damage.CONTENT)
+        elif (bucket, entry.key) == (b"cluster", b"clusterVersion"):
+            version = version_of(bytes(file.value(entry)).decode(errors="replace"))
+            contents.series = f"{version[0]}.{version[1]}" if version else ""
         elif bucket == b"meta" and entry.key in _COMPACTION_KEYS:
             # A compaction can remove the entry of the last revision, if that was a deletion.
             contents.revision = max(contents.revision, int.from_bytes(file.value(entry)[:8]))

@@ -1,87 +1,84 @@
 """Restores a snapshot into a throwaway etcd on loopback, and compares its keys with the file."""
 
 import asyncio
-import ctypes
-import os
 import re
 import secrets
-import shutil
-import signal
 import socket
 import time
-from asyncio.subprocess import DEVNULL, Process
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
-from functools import partial
+from asyncio.subprocess import Process
+from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
+
+from msgspec import Struct
 
 from etcdscope.clients.etcd.caller import Caller
 from etcdscope.clients.etcd.clients import Clients
 from etcdscope.clients.etcd.errors import EtcdError
 from etcdscope.clients.etcd.settings import Access, Security
-from etcdscope.clients.etcd.snapshot import SECTOR_BYTES
+from etcdscope.core.runbooks.restore_versions import etcd_objection, usual_bump
 from etcdscope.model.reading import Failure
 from etcdscope.tools.backup.contents import SnapshotContents, fingerprint_of
 from etcdscope.tools.backup.directory import require_temporary_space
-from etcdscope.tools.backup.results import BackupError, RestoreResult
+from etcdscope.tools.backup.new_data import WAL_BYTES, NewMember, make_data_directory
+from etcdscope.tools.backup.programs import Program, find_etcd, find_restorer, last_error, running
+from etcdscope.tools.backup.results import BackupError, RestoreResult, no_progress
 
 _START_SECONDS: Final = 900.0  # etcd indexes every revision before it serves
 _PAGE_SECONDS: Final = 120.0
 _PAGE_BYTES: Final = 8 * 2**20
-WAL_BYTES: Final = 128 * 10**6  # etcd preallocates two segments
-_PR_SET_PDEATHSIG: Final = 1
 
 
-@dataclass(frozen=True, slots=True)
-class RestorePrograms:
-    """``restorer``: etcdutl, or the etcdctl of etcd 3.4."""
+class TrialRestore(Struct, frozen=True):
+    """How to test a restore. ``bump``: None for as much as `backup restore` plans."""
 
-    etcd: str
-    restorer: str
+    etcd: Program
+    bump: int | None = None
 
 
-def find_programs() -> RestorePrograms:
-    etcd, restorer = shutil.which("etcd"), shutil.which("etcdutl") or shutil.which("etcdctl")
-    if not etcd or not restorer:
+def trial_restore(bump: int | None = None) -> TrialRestore:
+    """Fail before a snapshot is fetched, if a program is missing. Errors: BackupError."""
+    if not (etcd := find_etcd()) or not find_restorer():
         raise BackupError(
             "--restore needs etcd and etcdutl on PATH, in the minor version of the cluster."
         )
-    return RestorePrograms(etcd, restorer)
+    return TrialRestore(etcd, bump)
 
 
 async def restore_and_compare(
-    path: Path, expected: SnapshotContents, programs: RestorePrograms
+    path: Path, expected: SnapshotContents, trial: TrialRestore
 ) -> RestoreResult:
     """Errors: BackupError, OSError."""
     from etcdscope.tools.backup.throwaway_tls import create_certificate  # noqa: PLC0415 - slow to import
 
+    if objection := etcd_objection(trial.etcd.version, expected.series):
+        raise trial.etcd.refused(objection)
     size = (await asyncio.to_thread(path.stat)).st_size
     require_temporary_space(size + WAL_BYTES)
     client_url, peer_url = _free_urls()
+    member = NewMember(
+        name="verify",
+        peer_urls=peer_url,
+        initial_cluster=f"verify={peer_url}",
+        token=secrets.token_hex(8),
+        bump=usual_bump(expected.revision) if trial.bump is None else trial.bump,
+    )
     with TemporaryDirectory(prefix="etcdscope-restore-") as directory:
         security = create_certificate(Path(directory))
-        log = Path(directory, "log")
-        identity = (
-            "--name=verify",
-            f"--data-dir={directory}/data",
-            f"--initial-cluster=verify={peer_url}",
-            f"--initial-advertise-peer-urls={peer_url}",
-            f"--initial-cluster-token={secrets.token_hex(8)}",
-        )
-        server = [programs.etcd, *identity, *_server_flags(client_url, peer_url, security, size)]
+        data, log = Path(directory, "data"), Path(directory, "log")
+        server = [trial.etcd.path, f"--data-dir={data}", *member.identity]
+        server += _server_flags(client_url, peer_url, security, size)
         began = time.monotonic()
-        await run_restorer(programs.restorer, path, identity, log)
+        written = await make_data_directory(path, expected, data, member, no_progress)
         async with (
-            _running(server, log) as etcd,
+            running(server, log) as etcd,
             Clients(Access((client_url,), security)).caller(client_url, _PAGE_SECONDS) as caller,
         ):
             try:
                 version = await _wait_until_ready(etcd, caller, log)
                 seconds = time.monotonic() - began
-                keys, fingerprint = await _read_keys(caller, expected.revision)
+                keys, fingerprint = await _read_keys(caller, written.revision)
             except EtcdError as error:
                 raise BackupError(error.detail) from error
     matches = (keys, fingerprint) == (expected.keys, expected.fingerprint)
@@ -105,48 +102,6 @@ def _server_flags(client_url: str, peer_url: str, security: Security, size: int)
         yield f"{prefix}key-file={security.key}"
 
 
-async def run_restorer(restorer: str, path: Path, flags: Sequence[str], log: Path) -> None:
-    """Run `snapshot restore`, which ends with this process. Errors: BackupError."""
-    # An unpacked copy has no name that another process could open.
-    with path.open("rb") as snapshot:
-        command = [restorer, "snapshot", "restore", "/dev/stdin", *flags]
-        if os.fstat(snapshot.fileno()).st_size % SECTOR_BYTES == 0:  # it has no checksum
-            command.append("--skip-hash-check")
-        async with _running(command, log, snapshot.fileno()) as process:
-            if (code := await process.wait()) < 0:
-                raise BackupError(f"{Path(restorer).name} was killed by signal {-code}.")
-            if code:
-                raise BackupError(f"{Path(restorer).name} failed: {_last_error(log)}")
-
-
-@asynccontextmanager
-async def _running(
-    command: Sequence[str], log: Path, stdin: int = DEVNULL
-) -> AsyncIterator[Process]:
-    # On a member's host, variables such as ETCD_WAL_DIR point to the real member's files.
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}
-    with log.open("wb") as output:
-        process = await asyncio.create_subprocess_exec(
-            *command,
-            stdin=stdin,
-            stdout=output,
-            stderr=output,
-            env=environment,
-            preexec_fn=_die_with_parent(),
-        )
-    try:
-        yield process
-    finally:
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
-
-
-def _die_with_parent() -> Callable[[], object] | None:
-    prctl = getattr(ctypes.CDLL(None), "prctl", None)  # Linux only
-    return partial(prctl, _PR_SET_PDEATHSIG, int(signal.SIGKILL)) if prctl else None
-
-
 async def _wait_until_ready(etcd: Process, caller: Caller, log: Path) -> str:
     """Return etcd's version once it serves a linearizable read."""
     deadline = time.monotonic() + _START_SECONDS
@@ -160,11 +115,11 @@ async def _wait_until_ready(etcd: Process, caller: Caller, log: Path) -> str:
             if not temporary or time.monotonic() > deadline:
                 raise
         await asyncio.sleep(0.1)
-    raise BackupError(f"etcd did not start: {_last_error(log)}")
+    raise BackupError(f"etcd did not start: {last_error(log)}")
 
 
 async def _read_keys(caller: Caller, revision: int) -> tuple[int, int]:
-    """Return count and fingerprint at the snapshot's revision: leases expire in the meantime."""
+    """Return count and fingerprint at the restored revision: leases expire in the meantime."""
     start, limit, keys, fingerprint = b"\0", 16, 0, 0
     while True:
         try:
@@ -182,9 +137,3 @@ async def _read_keys(caller: Caller, revision: int) -> tuple[int, int]:
             return keys, fingerprint
         start = page.kvs[-1].key + b"\0"
         limit = max(min(4 * limit, limit * _PAGE_BYTES // page.ByteSize()), 1)
-
-
-def _last_error(log: Path) -> str:
-    lines = log.read_text(errors="replace").splitlines() or ["no output"]
-    errors = [line for line in lines if re.search(r'^Error|^panic|"(fatal|panic)"| C \| ', line)]
-    return (errors or lines)[-1][:400]

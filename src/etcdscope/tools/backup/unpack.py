@@ -2,29 +2,23 @@
 
 import fcntl
 import os
-import re
 import shutil
-import subprocess
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
-from typing import Final
 
 from msgspec import Struct
 
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.errors import reason_of
-from etcdscope.model.knowledge.version import can_bump_revision, version_of
 from etcdscope.runtime.threads import in_thread
-from etcdscope.tools.backup.choice import file_sha256, stored_series, unusable
+from etcdscope.tools.backup.choice import file_sha256, unusable
+from etcdscope.tools.backup.contents import SnapshotContents
 from etcdscope.tools.backup.directory import require_space, sync_directory
 from etcdscope.tools.backup.location import BackupLocation
+from etcdscope.tools.backup.new_data import NewMember, make_data_directory
 from etcdscope.tools.backup.results import BackupError, Progress, SnapshotReport
-from etcdscope.tools.backup.trial_restore import WAL_BYTES, run_restorer
 from etcdscope.tools.backup.verify import check_file, failure_report
-
-_VERSION_SECONDS: Final = 60.0
-_GET_IT: Final = "It is in etcd's release archive, and in Debian's package etcd-client."
 
 
 class PinnedSource(Struct, frozen=True):
@@ -36,55 +30,23 @@ class PinnedSource(Struct, frozen=True):
     progress: Progress
 
 
-class NewMember(Struct, frozen=True, kw_only=True):
-    """The values of etcdutl's flags."""
-
-    name: str
-    peer_urls: str
-    initial_cluster: str
-    token: str
-    bump: int
-
-    @property
-    def flags(self) -> tuple[str, ...]:
-        bump = (f"--bump-revision={self.bump}", "--mark-compacted") if self.bump else ()
-        return (
-            f"--name={self.name}",
-            f"--initial-advertise-peer-urls={self.peer_urls}",
-            f"--initial-cluster={self.initial_cluster}",
-            f"--initial-cluster-token={self.token}",
-            *bump,
-        )
-
-
-async def unpack_directory(source: PinnedSource, target: Path, member: NewMember) -> SnapshotReport:
-    """Return the report about the new database. Errors: BackupError."""
+async def unpack_directory(
+    source: PinnedSource, target: Path, member: NewMember
+) -> SnapshotContents:
+    """Return the contents of the new database. Errors: BackupError."""
     with _staged(target) as staged:
-        async with _verified(source) as (path, expected):
-            restorer = await in_thread(lambda: _restorer(stored_series(path), member.bump))
-            require_space(target.parent, (expected.bytes or 0) + WAL_BYTES)
-            flags = (f"--data-dir={staged}", *member.flags)
-            try:
-                with source.progress("restoring"):
-                    await run_restorer(restorer, path, flags, staged.with_name("log"))
-            except BackupError:
-                require_space(target.parent, WAL_BYTES // 2)  # on a full disk, its log is cut off
-                raise
-        database = staged / "member/snap/db"
-        report, _ = await in_thread(lambda: check_file(database, str(target), source.progress))
-        if report.keys != expected.keys or (report.revision or 0) < member.bump:
-            raise BackupError(f"{restorer} has written a database that differs from the snapshot.")
-    return report
+        async with _verified(source) as (path, _, expected):
+            return await make_data_directory(path, expected, staged, member, source.progress)
 
 
-async def unpack_file(source: PinnedSource, target: Path) -> SnapshotReport:
+async def unpack_file(source: PinnedSource, target: Path) -> SnapshotContents:
     """Write a plain snapshot, with the checksum that restore programs want. Errors: BackupError."""
     with _staged(target) as staged:
-        async with _verified(source) as (path, report):
+        async with _verified(source) as (path, report, contents):
             require_space(target.parent, report.bytes or 0)
             checksum = b"" if report.has_checksum else bytes.fromhex(source.sha256)
             await in_thread(lambda: _copy(path, staged, checksum))
-    return report
+    return contents
 
 
 def _copy(path: Path, staged: Path, checksum: bytes) -> None:
@@ -97,7 +59,9 @@ def _copy(path: Path, staged: Path, checksum: bytes) -> None:
 
 
 @asynccontextmanager
-async def _verified(source: PinnedSource) -> AsyncIterator[tuple[Path, SnapshotReport]]:
+async def _verified(
+    source: PinnedSource,
+) -> AsyncIterator[tuple[Path, SnapshotReport, SnapshotContents]]:
     address, progress = source.location.address(), source.progress
     with ExitStack() as stack:
         try:
@@ -110,7 +74,7 @@ async def _verified(source: PinnedSource) -> AsyncIterator[tuple[Path, SnapshotR
             raise BackupError(unusable(report))
         if await in_thread(lambda: file_sha256(path, progress)) != source.sha256:
             raise BackupError(f"{address} is not the snapshot of the plan: its SHA-256 differs.")
-        yield path, report
+        yield path, report, contents
 
 
 @contextmanager
@@ -161,26 +125,3 @@ def _require_free(target: Path) -> None:
             f"{target} exists, and is never overwritten. If an earlier attempt has left it, move it"
             " away."
         )
-
-
-def _restorer(series: str, bump: int) -> str:
-    """Return etcdutl, or else the etcdctl that did its work before 3.5."""
-    program = shutil.which("etcdutl") or shutil.which("etcdctl")
-    wanted = f"etcd {series}" if series else "the cluster's release"
-    if not program:
-        raise BackupError(f"etcdutl of {wanted} must be on PATH; for 3.4, etcdctl. {_GET_IT}")
-    printed = subprocess.run(
-        (program, "version"), capture_output=True, text=True, check=False, timeout=_VERSION_SECONDS
-    ).stdout
-    found = re.search(r"version: (\S+)", printed)
-    if not found or not (version := version_of(found[1])):
-        raise BackupError(f"`{program} version` prints no version.")
-    if version < (version_of(f"{series}.0") or version):
-        raise BackupError(f"{program} is of etcd {found[1]}, but that of {wanted} is needed.")
-    if bump and not can_bump_revision(version):
-        raise BackupError(
-            f"{program} is of etcd {found[1]}, which cannot raise the revision. Install that of"
-            " 3.4.27, 3.5.10 or a later patch. Or plan again with --bump-revision 0, and use those"
-            " steps on every host."
-        )
-    return program

@@ -28,7 +28,7 @@ from etcdscope.tools.backup.results import (
     VerifyReport,
     no_progress,
 )
-from etcdscope.tools.backup.trial_restore import RestorePrograms, restore_and_compare
+from etcdscope.tools.backup.trial_restore import TrialRestore, restore_and_compare
 
 _CORRUPT_ALARM: Final = (
     "It was taken under a CORRUPT alarm, so it may hold wrong data. Prefer an earlier snapshot."
@@ -45,11 +45,11 @@ async def verify_location(
     location: BackupLocation,
     *,
     latest: bool = False,
-    programs: RestorePrograms | None = None,
+    trial: TrialRestore | None = None,
     identities: Identities = (),
     progress: Progress = no_progress,
 ) -> AsyncIterator[SnapshotReport]:
-    """Yield at least one report, newest first. With ``programs``, each snapshot is restored."""
+    """Yield at least one report, newest first. With ``trial``, each snapshot is restored."""
     listing = location.snapshots()
     try:
         newest = await in_thread(lambda: next(listing, None))
@@ -67,7 +67,7 @@ async def verify_location(
         return checked[name]
 
     for index, name in enumerate(names):
-        report = await _verify(location, name, programs, identities, progress)
+        report = await _verify(location, name, trial, identities, progress)
         if name and (report.keys == 0 or (latest and report.status in ("suspect", "damaged"))):
             try:
                 earlier = names[index + 1 :] or await in_thread(lambda: [*listing])
@@ -91,11 +91,11 @@ def summarize(reports: Sequence[SnapshotReport]) -> VerifyReport:
 async def _verify(
     location: BackupLocation,
     name: str,
-    programs: RestorePrograms | None,
+    trial: TrialRestore | None,
     identities: Identities,
     progress: Progress,
 ) -> SnapshotReport:
-    return with_mark(await _verify_content(location, name, programs, identities, progress))
+    return with_mark(await _verify_content(location, name, trial, identities, progress))
 
 
 def with_mark(report: SnapshotReport) -> SnapshotReport:
@@ -113,7 +113,7 @@ def with_mark(report: SnapshotReport) -> SnapshotReport:
 async def _verify_content(
     location: BackupLocation,
     name: str,
-    programs: RestorePrograms | None,
+    trial: TrialRestore | None,
     identities: Identities,
     progress: Progress,
 ) -> SnapshotReport:
@@ -123,12 +123,12 @@ async def _verify_content(
             fetched = location.fetched(name, progress, identities)
             path = await in_thread(lambda: stack.enter_context(fetched))
             report, contents = await in_thread(
-                lambda: check_file(path, address, progress, fingerprint=programs is not None)
+                lambda: check_file(path, address, progress, fingerprint=trial is not None)
             )
-            if programs is None or contents is None:
+            if trial is None or contents is None:
                 return report
             with progress("restoring"):
-                return await _with_restore(report, path, contents, programs)
+                return await _with_restore(report, path, contents, trial)
     except UnsupportedPackingError as error:
         return await in_thread(
             partial(_unopened, location, name, failure_report(address, error), progress)
@@ -155,10 +155,10 @@ def _unopened(
 
 
 async def _with_restore(
-    report: SnapshotReport, path: Path, contents: SnapshotContents, programs: RestorePrograms
+    report: SnapshotReport, path: Path, contents: SnapshotContents, trial: TrialRestore
 ) -> SnapshotReport:
     try:
-        result = await restore_and_compare(path, contents, programs)
+        result = await restore_and_compare(path, contents, trial)
     except BackupError as error:  # the installed version of etcd may be the reason
         status: BackupStatus = "suspect" if contents.corrupt_alarm else "unknown"
         problems = (*report.problems, f"The test restore failed. {error}")

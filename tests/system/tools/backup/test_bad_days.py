@@ -13,7 +13,7 @@ from tests.deadline import HANG_S
 from tests.haproxy import haproxy
 from tests.system.e2e.commands import run
 from tests.system.tools.backup.test_live import SAVE, etcd_path, names, write_keys
-from tests.versions import CHOSEN, STAGED_SERIES
+from tests.versions import SERIES, STAGED_SERIES
 
 from etcdscope.clients.etcd.clients import Clients
 from etcdscope.clients.etcd.errors import EtcdError
@@ -29,7 +29,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 
 pytestmark = pytest.mark.etcd
-SINGLE = LabSpec(members=1, network="loopback", version=CHOSEN)
+SINGLE = LabSpec(members=1, network="loopback", version=SERIES)
 RIGHT, WRONG = b"the right value", b"the wrong value"
 
 
@@ -112,7 +112,7 @@ async def test_under_a_corrupt_alarm_the_majority_is_saved_and_nothing_is_pruned
 
 
 async def test_a_member_with_wrong_data_is_avoided_without_an_alarm(tmp_path):
-    async with Lab.start(LabSpec(network="loopback", version=CHOSEN)) as lab:
+    async with Lab.start(LabSpec(network="loopback", version=SERIES)) as lab:
         await lab.call("kv/put", key=encoded(b"key"), value=encoded(RIGHT))
         save = (*SAVE, tmp_path, "--endpoints", ",".join(lab.endpoints))
         usual = (await run(*save)).json["endpoint"]
@@ -132,7 +132,7 @@ async def test_a_diverged_member_that_is_the_only_endpoint_replaces_no_backup(tm
         ran = await run(*SAVE, tmp_path, "--endpoints", lab.member("m2").client_url, *flags)
         return ran.code, ran.json, Path(ran.json["path"])
 
-    async with Lab.start(LabSpec(network="loopback", version=CHOSEN)) as lab:
+    async with Lab.start(LabSpec(network="loopback", version=SERIES)) as lab:
         await lab.call("kv/put", key=encoded(b"key"), value=encoded(RIGHT))
         await edit_database(lab, "m2", RIGHT, WRONG)
 
@@ -197,7 +197,7 @@ async def test_another_cluster_at_an_advertised_address_is_never_saved(tmp_path)
 @pytest.mark.parametrize("mode", ["tcp", "http"])
 async def test_behind_a_balancer_the_snapshot_comes_from_the_chosen_member(tmp_path, mode):
     async with (
-        Lab.start(LabSpec(network="loopback", version=CHOSEN)) as lab,
+        Lab.start(LabSpec(network="loopback", version=SERIES)) as lab,
         haproxy(tmp_path, lab.endpoints, mode) as url,
         clients_of(url) as clients,
     ):

@@ -5,7 +5,7 @@ import pytest
 from tests.system.e2e.commands import run
 from tests.system.tools.backup.test_live import SAVE, etcd_path, execute, write_keys
 from tests.tools.backup.test_encryption import PUBLIC, key
-from tests.versions import CHOSEN
+from tests.versions import SERIES
 
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
@@ -17,7 +17,7 @@ __all__ = ["key"]
 @pytest.mark.slow
 async def test_the_stock_programs_and_our_commands_open_a_real_backup(tmp_path, key):
     age, plain, identity = find("age").argv, tmp_path / "plain.db", f"--identity={key}"
-    async with Lab.start(LabSpec(members=1, network="loopback", version=CHOSEN)) as lab:
+    async with Lab.start(LabSpec(members=1, network="loopback", version=SERIES)) as lab:
         await write_keys(lab, 5, 100_000)
         target = f"--endpoints={lab.endpoints[0]}"
         saved = await run(*SAVE, tmp_path / "new", target, "--compress", "--encrypt-to", PUBLIC)

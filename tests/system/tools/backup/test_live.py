@@ -17,7 +17,7 @@ from tests.inputs.packings import PACKINGS
 from tests.system.e2e.commands import PROGRAM, run
 from tests.system.tools.backup.s3_server import BUCKET, s3_server
 from tests.tools.backup.test_verify import SOUND, database, flipped, with_checksum
-from tests.versions import CHOSEN, STAGED_SERIES
+from tests.versions import SERIES, STAGED_SERIES
 
 from etcdscope.clients.etcd.clients import Clients
 from etcdscope.clients.etcd.settings import Access
@@ -29,7 +29,7 @@ from etcdscope.tools.backup.s3 import BackupBucket
 from etcdscope.tools.backup.s3_settings import s3_settings
 from etcdscope.tools.backup.save import save_snapshot
 from etcdscope.tools.backup.source_member import choose_member
-from etcdscope.tools.backup.trial_restore import find_programs, restore_and_compare
+from etcdscope.tools.backup.trial_restore import restore_and_compare, trial_restore
 from etcdscope.tools.backup.verify import check_file
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
@@ -59,7 +59,7 @@ def backups(tmp_path):
 @pytest.fixture
 async def lab():
     """One member with more data than the buffers of a stream or one part of an upload hold."""
-    async with Lab.start(LabSpec(members=1, network="loopback", version=CHOSEN)) as lab:
+    async with Lab.start(LabSpec(members=1, network="loopback", version=SERIES)) as lab:
         await write_keys(lab, 20, 750_000)
         yield lab
 
@@ -74,7 +74,7 @@ def names(directory):
     return sorted(path.name for path in directory.iterdir())
 
 
-def etcd_path(version=CHOSEN):
+def etcd_path(version=SERIES):
     return ":".join(str(find(name, version).path.parent) for name in ("etcd", "etcdctl"))
 
 
@@ -108,6 +108,7 @@ async def test_a_secured_cluster_is_saved_and_restored(backups, tmp_path, versio
     (packed := tmp_path / "k3s.zip").write_bytes(PACKINGS["zip"](file.read_bytes()))
     verified = await run(
         "backup", "verify", "--restore", "--json", file, packed,
+        *["--bump-revision=0"] * (version == "3.4"),
         PATH=etcd_path(version), TMPDIR=str(scratch), ETCD_WAL_DIR=str(scratch / "members-wal"),
     )  # fmt: skip
 
@@ -163,7 +164,7 @@ async def test_an_outdated_snapshot_and_a_killed_member_fail_the_backup(lab, bac
 
 @pytest.mark.slow
 async def test_without_a_quorum_a_backup_must_be_allowed_and_prunes_nothing(backups):
-    async with Lab.start(LabSpec(members=2, network="loopback", version=CHOSEN)) as lab:
+    async with Lab.start(LabSpec(members=2, network="loopback", version=SERIES)) as lab:
         await write_keys(lab, 2)
         await lab.member("m2").kill()
         flags = (*SAVE, backups, "--endpoints", lab.endpoints[0])
@@ -181,10 +182,10 @@ async def test_a_restore_notices_values_that_differ(lab, tmp_path, monkeypatch):
     await execute(*find("etcdctl").argv, "--endpoints", lab.endpoints[0], "snapshot", "save", file)
     _, before = check_file(file, "", no_progress, fingerprint=True)
     monkeypatch.setenv("PATH", etcd_path())
-    assert (await restore_and_compare(file, before, find_programs())).matches
+    assert (await restore_and_compare(file, before, trial_restore())).matches
 
     file.write_bytes(with_checksum(file.read_bytes()[:-32].replace(b"key-19", b"key-99")))
-    result = await restore_and_compare(file, before, find_programs())
+    result = await restore_and_compare(file, before, trial_restore())
 
     assert (result.keys, result.matches) == (20, False)
 

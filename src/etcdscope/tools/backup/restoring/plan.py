@@ -16,7 +16,9 @@ from etcdscope.core.runbooks.restore import (
     plan_restore,
     revision_bump,
 )
+from etcdscope.core.runbooks.restore_versions import etcd_objection
 from etcdscope.core.runbooks.values import member_list
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
@@ -70,7 +72,9 @@ def restore_plan(
     actions.append(_confirmation(snapshot, cluster, bump, platform, connection))
     steps = render(replace(plan, actions=tuple(actions)), cluster, platform, connection)
     each = " ".join(f"--host-data-dir {one.name}=PATH" for one in cluster.voters if one.name)
+    running = sorted({one for member in live.members if (one := _running_version(member))})
     notes = (
+        *_too_old(running, snapshot.series),
         *plan.warnings,
         *(() if request.peer_urls else member_notes(snapshot, live, members, connection.endpoints)),
         *[_NO_BUMP] * (not bump),
@@ -83,6 +87,7 @@ def restore_plan(
     return RestorePlan(
         snapshot=snapshot,
         age_seconds=now - snapshot.saved_at,
+        versions=_versions(running, snapshot.series),
         loss=loss_of(snapshot, live, request),
         alternatives=advise(
             instead, platform, member=anywhere, filled=lambda step: step, connection=connection
@@ -90,6 +95,27 @@ def restore_plan(
         notes=notes,
         steps=with_data_dir_explained(steps),
     )
+
+
+def _running_version(member: MemberFacts) -> Version | None:
+    return version_of(member.version) if member.up else None
+
+
+def _dotted(version: Version) -> str:
+    return ".".join(map(str, version))
+
+
+def _versions(running: Sequence[Version], series: str) -> str:
+    saved = f"It is of etcd {series}." if series else "It does not record its version of etcd."
+    if not running:
+        return f"{saved} The version that the cluster runs is unknown."
+    return f"{saved} The cluster runs {join_with_and([*map(_dotted, running)])}."
+
+
+def _too_old(running: Sequence[Version], series: str) -> Iterator[str]:
+    for version in running:
+        if objection := etcd_objection(version, series):
+            yield f"The cluster's etcd {_dotted(version)} {objection}"
 
 
 def _with_new_addresses(

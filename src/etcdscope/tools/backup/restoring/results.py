@@ -21,10 +21,14 @@ class RestoreRequest(Struct, frozen=True, kw_only=True):
 
 
 class RestorePlan(Struct, frozen=True, kw_only=True):
-    """``loss``: what a restore would lose. ``alternatives``: what may lose less."""
+    """``loss``: what a restore would lose. ``alternatives``: what may lose less.
+
+    ``versions``: those of etcd, in the snapshot and in the cluster.
+    """
 
     snapshot: ChosenSnapshot
     age_seconds: float
+    versions: str
     loss: str
     alternatives: tuple[Step, ...]
     notes: tuple[str, ...]

@@ -7,8 +7,8 @@ from typing import Final
 from etcdscope.model.changes.wording import plural
 from etcdscope.model.text.formatting import ago, moment
 from etcdscope.output.terminal.lines import EMPTY, WrappedLine, line, runbook_lines, step_lines
+from etcdscope.tools.backup.contents import SnapshotContents
 from etcdscope.tools.backup.restoring.results import RestoreCheck, RestorePlan
-from etcdscope.tools.backup.results import SnapshotReport
 
 _MARKS: Final = {True: "✓ ", False: "✗ ", None: "? "}
 
@@ -23,6 +23,7 @@ def plan_lines(plan: RestorePlan) -> Iterator[WrappedLine]:
     dated = "Saved" if snapshot.is_dated else "It may be older than its file, which was written"
     contents = f"Revision {snapshot.revision}, {plural(snapshot.keys, 'key')}."
     yield line("  ", f"{dated} {age}, at {when}. {contents}")
+    yield line("  ", plan.versions)
     yield from (line("  ", (note, "yellow")) for note in snapshot.notes)
     yield EMPTY
     yield line("", ("What may lose less", "bold"))
@@ -35,9 +36,9 @@ def plan_lines(plan: RestorePlan) -> Iterator[WrappedLine]:
     yield line("", "Nothing was changed. Stop at the first step that fails.")
 
 
-def unpacked_lines(target: str, report: SnapshotReport) -> Iterator[WrappedLine]:
+def unpacked_lines(target: str, contents: SnapshotContents) -> Iterator[WrappedLine]:
     yield line("✓ ", ("Unpacked", "green"), f": {target}")
-    yield line("  ", f"Revision {report.revision}, {plural(report.keys or 0, 'key')}.")
+    yield line("  ", f"Revision {contents.revision}, {plural(contents.keys, 'key')}.")
 
 
 def confirmation_lines(checks: Sequence[RestoreCheck]) -> Iterator[WrappedLine]:
