@@ -45,9 +45,8 @@ class Terminal:
                 await self._succeed(step, host)
 
     async def _succeed(self, step, host):
-        """Repeat a command only if its sentence says to wait or to try again."""
-        patient = re.search("try again|Wait until|When all members are healthy", step.say)
-        for _ in range(30 if patient else 1):
+        """Repeat a command only if its sentence says to try again."""
+        for _ in range(30 if "try again" in step.say else 1):
             code, output = await self.run(step.run.replace("stop MEMBER ", "stop m2 "), host)
             if code == 0:
                 return

@@ -53,7 +53,7 @@ EXPLAINS_UNIT = re.compile(
     r"UNIT is the member's systemd unit: of those in `(.+?)`.* peer port (\d+)"
 )
 # Words that allow to repeat a command that has failed.
-ALLOWS_RETRY = re.compile(r"try again|\bWait until\b|\bWhen all members are healthy")
+ALLOWS_RETRY = re.compile("try again")
 # Words that announce a command for each member that the same step, or the next one, restarts.
 BEFORE_EACH_RESTART = re.compile(r"Before each restart, check .* that MEMBER")
 

@@ -12,7 +12,7 @@ from etcdscope.model.text.regex import regex
 # A call that connects to etcd: in a command, or at the end of a clause that tells to run it.
 # One behind sudo is meant for a member's host, where etcdscope finds etcd by itself.
 _CALL: Final = regex(
-    r"(?:^|(?<=[;&|:] )|(?<=`)|(?<=\b[Rr]un )|(?<=\bsee ))etcdscope "
+    r"(?:^|(?<=[;&|:] )|(?<=`)|(?<=\b[Rr]un )|(?<=\bsee )|(?<=\buntil ))etcdscope "
     r"(?P<name>audit|backup (?:confirm|restore|save)|bench(?! disk)|check|defrag|fix"
     r"|move-leader|ok-to-stop|registry(?: changes|(?! [^-]))|top|undelete|upgrade|watch)"
     r"(?P<rest>(?: (?:'[^']*'|[^'])*?)??)(?=$|[`;]| [|&>]|   #|(?<! )[.,](?: |$))"

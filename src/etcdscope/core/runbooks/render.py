@@ -111,7 +111,7 @@ def _on_hosts(steps: Sequence[Step], actions: Sequence[Action]) -> Iterator[Step
         hosts.setdefault(step.run, []).append(shell_word(name, shell_word(member.id)))
     for position, (run, names) in enumerate(hosts.items()):
         say = f"Do the same for {join_with_and(names)}." if position else first
-        local = run and all(names) and not run.startswith(_REMOTE)
+        local = run and all(names) and not run.removeprefix("until ").startswith(_REMOTE)
         if local and not position:  # a narrow page hides the end of a long command
             say += f" Run this on {join_with_and(names)}."
         yield Step(say, f"{run}{COMMENT}on {join_with_and(names)}" if local else run)

@@ -13,6 +13,7 @@ from etcdscope.core.runbooks.preconditions import evaluate
 from etcdscope.core.runbooks.restore import offer_restore
 from etcdscope.core.runbooks.snapshot import plan_snapshot
 from etcdscope.core.runbooks.stop_check import can_ask, stop_check
+from etcdscope.core.runbooks.timeouts import until_success
 from etcdscope.model.plan import (
     CORRUPT,
     Action,
@@ -135,7 +136,7 @@ def plan_join(cluster: ClusterState, member: MemberFacts, platform: str = "") ->
         actions += (AddLearner(new), *start, *([] if member.is_learner else [Promote(new)]))
     if not member.is_learner:  # a learner fails every health check
         say = "Wait until all members are healthy before you touch another one."
-        actions.append(Manual(say, CHECK_HEALTH, member))
+        actions.append(Manual(say, until_success(CHECK_HEALTH), member))
     return Plan(tuple(actions))
 
 

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from etcdscope.core.runbooks.preconditions import fills_quota
+from etcdscope.core.runbooks.timeouts import until_success
 from etcdscope.model.plan import (
     ClusterState,
     HostEffect,
@@ -138,4 +139,6 @@ def _wait_for(member: MemberFacts, cluster: ClusterState) -> Manual:
     """Under an alarm, every member fails the health check."""
     state, call = ("answers", "status -w table") if cluster.alarms else ("is healthy", "health")
     say = f"Wait until {shell_word(member.label, member.id)} {state}. Go on only then."
-    return Manual(say, f"etcdctl --endpoints {{one_endpoint}} endpoint {call}", member)
+    return Manual(
+        say, until_success(f"etcdctl --endpoints {{one_endpoint}} endpoint {call}"), member
+    )

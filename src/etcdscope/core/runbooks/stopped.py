@@ -14,6 +14,7 @@ from etcdscope.core.runbooks.platforms import DEFAULT, PlatformAdapter, platform
 from etcdscope.core.runbooks.render import render_actions
 from etcdscope.core.runbooks.replace import CLEAR_CORRUPT
 from etcdscope.core.runbooks.restore import restore_own_file
+from etcdscope.core.runbooks.timeouts import until_success
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import (
     CORRUPT,
@@ -30,7 +31,7 @@ from etcdscope.model.records import replace
 Stage = tuple[ClusterState, Sequence[Action]]
 
 _START: Final = "systemctl start etcd --no-block"
-_HEALTH: Final = "etcdctl --endpoints {endpoints} endpoint health"
+_HEALTH: Final = until_success("etcdctl --endpoints {endpoints} endpoint health")
 _SET_ASIDE: Final = "With etcd stopped, move the old data away. Do not delete it yet."
 _MOVE_DATABASE: Final = "mv DATA_DIR/member/snap/db DATA_DIR/damaged-db-$(date +%s)"
 _REMOVE_IF_LISTED: Final = (
@@ -88,7 +89,9 @@ def replacement(
     staying = _running([one for one in cluster.members if one not in returning])
     if cluster.has_alarm(CORRUPT):
         say = "Wait until the members that stay answer. Go on only if they have one hash."
-        check = Manual(say, COMPARE_HASHES.replace("{other_endpoints}", "{endpoints}"))
+        check = Manual(
+            say, until_success(COMPARE_HASHES.replace("{other_endpoints}", "{endpoints}"))
+        )
     else:
         say = "Wait until all members that stay are healthy. Start those that are down."
         check = Manual(say, _HEALTH)

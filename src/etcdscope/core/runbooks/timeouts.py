@@ -31,6 +31,11 @@ _WAIT: Final = regex(
 _WAIT_SECONDS: Final = 600
 
 
+def until_success(check: str) -> str:
+    """Repeat a check that follows a start. Members can need minutes before they serve."""
+    return f"until {check}; do sleep 2; done"
+
+
 @lru_cache(maxsize=1024)  # an open incident is rendered again at every evaluation
 def with_timeouts(command: str) -> str:
     for call, limited in _WITH_TIMEOUT:

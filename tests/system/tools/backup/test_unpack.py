@@ -15,6 +15,7 @@ from tests.core.runbooks.terminal import Terminal
 from tests.deadline import HANG_S
 from tests.system.drill.reading import restore_steps
 from tests.tools.backup.test_verify import database, flipped
+from tests.versions import OLDER_SERIES, SERIES
 
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.network import NAMESPACES_WANTED, may_make_namespaces
@@ -28,7 +29,7 @@ PLAIN = database(key=history([Put(b"key-%d" % n, b"v" * 100) for n in range(50)]
 MEMBER = ("--name=m1", "--initial-cluster=m1=http://127.0.0.1:1", "--initial-cluster-token=t")
 
 
-def tools_in(folder, series="3.5", first=""):
+def tools_in(folder, series=SERIES, first=""):
     """Return a PATH with the real tool. ``first``: shell code that runs before its restore."""
     name = "etcdctl" if series == "3.4" else "etcdutl"
     folder.mkdir(exist_ok=True)
@@ -174,7 +175,9 @@ def test_a_plain_file_for_another_program_is_private(host):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize(("series", "flags"), [("3.5", ""), ("3.4", " --bump-revision 0")])
+@pytest.mark.parametrize(
+    ("series", "flags"), [(SERIES, ""), *((one, " --bump-revision 0") for one in OLDER_SERIES)]
+)
 async def test_a_running_cluster_is_restored_by_the_printed_steps(
     series, flags, tmp_path, monkeypatch
 ):
@@ -195,3 +198,18 @@ async def test_a_running_cluster_is_restored_by_the_printed_steps(
         await terminal.follow(steps)
 
         assert await terminal.etcdctl("get /kept") == "/kept\nvalue\n"
+
+
+@pytest.mark.slow
+async def test_the_health_step_waits_for_a_member_that_serves_late(tmp_path):
+    async with Lab.start(LabSpec(version=SERIES, members=1, network="loopback")) as lab:
+        terminal, endpoints = Terminal(lab, tmp_path), f"--endpoints {lab.endpoints[0]}"
+        await terminal.run(f"etcdscope backup save backups {endpoints}")
+        _, plan = await terminal.run(f"etcdscope backup restore backups {endpoints}")
+        (step,) = (one for one in restore_steps(plan) if "endpoint health" in one.run)
+        await lab.member("m1").stop()
+        starts_in_a_pause = "sleep() { systemctl start; sleep() { :; }; }"
+
+        code, output = await terminal.run(f"{starts_in_a_pause}; {step.run}", lab.member("m1"))
+
+    assert (code, "is unhealthy" in output, "is healthy" in output) == (0, True, True), output

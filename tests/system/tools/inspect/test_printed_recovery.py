@@ -129,7 +129,7 @@ async def follow(cluster, step, backup):
         elif settings := SETTING.findall(step["say"]):
             host.configure(*settings)
             await cluster.peers_list(host.settings["--initial-cluster"].count("="))
-        patient = re.search("try again|Wait until|When all members are healthy", step["say"])
+        patient = "try again" in step["say"]
         async with asyncio.timeout(HANG_S):
             while True:
                 code, output = await cluster.terminal.run(f"{SHORT_SLEEP}; {run}", host)
