@@ -37,11 +37,26 @@ def longest_gap_seconds(schedule: str) -> float | None:
             hours, minutes, seconds = (float(part or 0) for part in found.groups())
             return 3600 * hours + 60 * minutes + seconds
         case [minute, hour, day, month, weekday]:
+            day, weekday = _day_field(day, "1-31"), _day_field(weekday, "0-6")
             try:
                 return _longest_gap(f"{minute} {hour} * * *", f"0 0 {day} {month} {weekday}")
             except (CronSimError, ValueError):
                 return None
     return None
+
+
+def _day_field(field: str, whole_range: str) -> str:
+    """Write a day of the month or of the week so that cronsim reads it as Kubernetes does.
+
+    A job runs when either field matches, unless one of them is unrestricted. For cronsim, that is
+    a field that begins with *. For Kubernetes (robfig/cron), it is one with a * that has no step.
+    Kubernetes also ends "N/step" on Saturday, and cronsim on the Sunday after it.
+    """
+    parts, last = field.split(","), whole_range.partition("-")[2]
+    if {"*", "*/1"}.intersection(parts):
+        return "*"
+    ranges = (part.replace("*", whole_range) for part in parts)
+    return ",".join(one if "-" in one else one.replace("/", f"-{last}/") for one in ranges)
 
 
 def _longest_gap(of_times: str, of_days: str) -> float:
