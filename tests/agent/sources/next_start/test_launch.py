@@ -60,6 +60,18 @@ def test_a_unit_is_read_with_its_drop_ins_and_environment_files(tmp_path):
     assert launch.read == (f"/{UNIT}", f"/{DROP_IN}", "/etc/default/etcd")
 
 
+def test_limits_and_sandboxes_count_wherever_systemd_finds_them(tmp_path):
+    files = {
+        UNIT: "[Service]\nExecStart=/usr/bin/etcd\n",
+        "run/systemd/system.control/etcd.service.d/50-MemoryMax.conf": "[Service]\nMemoryMax=1G",
+        "usr/lib/systemd/system/service.d/10-all.conf": "[Service]\nProtectSystem=strict",
+    }
+
+    launch = launch_by_unit(host_with(tmp_path, files), "etcd")
+
+    assert (launch.memory_limit, launch.files.read_only["/"]) == (2**30, True)
+
+
 def test_an_environment_file_is_no_shell_script():
     text = '# A=0\nexport A=1\nB=2 # two\n C = "3\n4" \nD=5\\\n6\n'
 

@@ -22,6 +22,7 @@ from etcdscope.agent.sources.procfs.unit_files import UnitFiles
 from etcdscope.agent.sources.procfs.unit_syntax import (
     UNIT_DIRECTORIES,
     command_words,
+    drop_ins,
     file_variables,
     service_settings,
     unit_variables,
@@ -109,12 +110,7 @@ def _unit_paths(host: StartFiles, name: str) -> list[str]:
     found = (path for path in candidates if host.find(path) or _is_link(host, path))
     if (main := next(found, None)) is None:
         return []
-    drop_ins: dict[str, str] = {}
-    for directory in (f"{one}.d" for one in candidates):
-        for file in host.names(directory):
-            if file.endswith(".conf") and not file.startswith("."):
-                drop_ins.setdefault(file, f"{directory}/{file}")
-    return [main, *(drop_ins[file] for file in sorted(drop_ins))]
+    return [main, *drop_ins(name.removesuffix(".service"), host.names)]
 
 
 def _is_link(host: StartFiles, path: str) -> bool:

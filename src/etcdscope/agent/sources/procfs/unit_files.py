@@ -9,6 +9,7 @@ from etcdscope.agent.sources.procfs.command import is_proxy, parse_flags, parse_
 from etcdscope.agent.sources.procfs.unit_syntax import (
     UNIT_DIRECTORIES,
     command_words,
+    drop_ins,
     file_variables,
     service_settings,
     unit_variables,
@@ -60,8 +61,14 @@ class UnitFiles:
         for file in self._first_of_each_name("*etcd*.service"):
             is_alias = file.resolve().name != file.name
             if not (is_alias or "@" in file.name):
-                drop_ins = self._first_of_each_name(f"{file.name}.d/*.conf")
-                yield file.stem, "\n".join(map(_read, (file, *drop_ins)))
+                more = (self._root / path[1:] for path in drop_ins(file.stem, self._files_in))
+                yield file.stem, "\n".join(map(_read, (file, *more)))
+
+    def _files_in(self, directory: str) -> list[str]:
+        try:
+            return [file.name for file in (self._root / directory[1:]).iterdir()]
+        except OSError:
+            return []
 
     def _first_of_each_name(self, pattern: str) -> list[Path]:
         files: dict[str, Path] = {}

@@ -2,24 +2,54 @@
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 # In the order of systemd.unit(5): the first file of a name counts.
 UNIT_DIRECTORIES: Final = (
     "/etc/systemd/system.control",
+    "/run/systemd/system.control",
     "/run/systemd/transient",
+    "/run/systemd/generator.early",
     "/etc/systemd/system",
+    "/etc/systemd/system.attached",
     "/run/systemd/system",
+    "/run/systemd/system.attached",
     "/run/systemd/generator",
     "/usr/local/lib/systemd/system",
     "/usr/lib/systemd/system",
     "/lib/systemd/system",
+    "/run/systemd/generator.late",
 )
 _BRACED: Final = re.compile(r"\$\$|\$\{(\w+)\}")
 _ASSIGNMENT: Final = re.compile(r"[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*")
 _QUOTED: Final = re.compile(r"""'([^']*)'?[ \t]*|"((?:[^"\\]|\\.)*)"?[ \t]*""", re.DOTALL)
 _REST_OF_LINE: Final = re.compile(r"(?:[^\n\\]|\\.)*", re.DOTALL)
+
+
+def drop_ins(unit: str, files_in: Callable[[str], Iterable[str]]) -> list[str]:
+    """Return the paths of the drop-ins of a service such as "etcd", in the order that they apply.
+
+    ``files_in`` lists a directory. Of files with one name, only the first that is found counts.
+    """
+    names = dict.fromkeys(_drop_in_names(unit))
+    own = [f"{directory}/{name}.service.d" for directory in UNIT_DIRECTORIES for name in names]
+    paths: dict[str, str] = {}
+    for directory in (*own, *(f"{one}/service.d" for one in UNIT_DIRECTORIES)):
+        for file in files_in(directory):
+            if file.endswith(".conf") and not file.startswith("."):
+                paths.setdefault(file, f"{directory}/{file}")
+    return [paths[file] for file in sorted(paths)]
+
+
+def _drop_in_names(unit: str) -> Iterator[str]:
+    """Yield the unit, its template and its prefixes: for etcd-main, also "etcd-"."""
+    yield unit
+    prefix, _, instance = unit.partition("@")
+    if instance:
+        yield from _drop_in_names(f"{prefix}@")
+    if shorter := prefix.removesuffix("-").rpartition("-")[0]:
+        yield from _drop_in_names(f"{shorter}-@{instance}" if instance else f"{shorter}-")
 
 
 def service_settings(texts: Iterable[str]) -> dict[str, list[str]]:
