@@ -3,14 +3,14 @@
 from itertools import combinations
 
 import pytest
-from tests.core.detect.windows import VITAL, look, refused, timing_out, window
+from tests.core.detect.windows import NOW, VITAL, look, refused, timing_out, window
 
 from etcdscope.core.detect.families.consensus.quorum import quorum_lost
 from etcdscope.core.diagnose.lifecycle.episodes import fault_age
 from etcdscope.core.diagnose.verdict import verdict
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
-from etcdscope.model.reading import Failure
+from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ALARMS,
@@ -20,6 +20,8 @@ from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     QUOTA_BYTES,
 )
+from etcdscope.model.signal_kubernetes import KUBERNETES
+from etcdscope.model.source import SourceName
 
 MEMBERS = ("m1", "m2", "m3")
 HEALTHY = VITAL | {LEADER: "m1", LINEARIZABLE_OK: 1.0}
@@ -110,3 +112,21 @@ def test_the_fault_of_a_member_out_of_reach_is_not_as_old_as_its_silence():
     down = Finding(Subject.member("m2"), Severity.WARNING, "m2 is down", detector="member-down")
 
     assert fault_age(replace(seen, members=(*seen.members, twin)), down) == 0
+
+
+@pytest.mark.parametrize(
+    ("failure", "fix"),
+    [
+        (None, ""),
+        (Failure.REFUSED, "check that the API server runs, and can be reached from here"),
+        (Failure.PERMISSION_DENIED, "give etcdscope's account the role in docs/kubernetes.md"),
+    ],
+)
+def test_advice_about_the_api_server_needs_a_request_that_has_failed(failure, fix):
+    poll = TargetHealth(SourceName.KUBERNETES, KUBERNETES, "", NOW, NOW, failure)
+
+    result = verdict(cluster(targets=[poll], began=1.0), ())
+
+    (sign,) = (one for one in result.vital_signs if one.name == "apiservers")
+    assert (sign.state, sign.fix) == ("unknown", fix)
+    assert ("To change that" in result.sentence) == bool(fix)

@@ -316,9 +316,12 @@ def _apiservers(window: Window) -> VitalSign:
         return VitalSign("apiservers", "bad", "no API server completes writes")
     if not states or None in states.values():
         names = join_with_and(sorted(name for name, ready in states.items() if ready is None))
-        reason = f"/readyz of {names} cannot be read" if names else "Kubernetes cannot be read"
         sources = SourceName.KUBERNETES, SourceName.APISERVER
-        denied = any(t.failure in DENIED for t in window.targets.values() if t.source in sources)
+        failed = [t.failure for t in window.targets.values() if t.source in sources and t.failure]
+        if not failed:
+            return VitalSign("apiservers", "unknown", "etcdscope is waiting for their answer")
+        reason = f"/readyz of {names} cannot be read" if names else "Kubernetes cannot be read"
+        denied = any(failure in DENIED for failure in failed)
         return VitalSign("apiservers", "unknown", reason, _ROLE_FIX if denied else _CONNECTION_FIX)
     return VitalSign("apiservers", "good", count)
 
