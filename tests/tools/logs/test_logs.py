@@ -14,6 +14,7 @@ from tests.output.screens import Shows
 
 from etcdscope.cli import main
 from etcdscope.clients.etcd.logs.reader import LineTally
+from etcdscope.model.knowledge.audit_probes import AUDIT_SERVER_NAME, AUDIT_TLS_VERSION
 from etcdscope.model.values.logs import WAL_CORRUPT, LogEvent
 from etcdscope.tools.logs import offline
 from etcdscope.tools.logs.command import add_files
@@ -234,3 +235,34 @@ def test_a_sentence_names_the_peer() -> None:
     event = LogEvent(AT, "leader-lost", peer="28cf", term=3)
 
     assert sentence(event, 1, {"28cf": "m2"}) == "the member lost its leader; peer m2; term 3"
+
+
+@pytest.mark.parametrize(
+    "layout",
+    [
+        '{{"level":"warn","ts":"2027-01-09T22:38:37.5Z","caller":"embed/config_logging.go:194",'
+        '"msg":"rejected connection on client endpoint","remote-addr":"127.0.0.1:45680",'
+        '"server-name":"{}","error":"{}"}}\n',
+        '2027-01-09 22:38:37.500000 I | embed: rejected connection from "127.0.0.1:45680"'
+        ' (error "{1}", ServerName "{0}")\n',
+    ],
+    ids=["json", "capnslog"],
+)
+def test_the_probes_of_an_audit_are_harmless_and_hide_no_client(
+    layout: str, tmp_path: Path
+) -> None:
+    anonymous, old = "tls: client didn't provide a certificate", "tls: client offered only"
+    lines = (
+        (AUDIT_SERVER_NAME, anonymous),
+        ("", f"{old} unsupported versions: [{AUDIT_TLS_VERSION} 302 301]"),
+        ("", anonymous),
+        ("", f"{old} unsupported versions: [302 301]"),
+        (AUDIT_SERVER_NAME, anonymous),
+    )
+    (tmp_path / "m1.log").write_text("".join(layout.format(*line) for line in lines))
+    add_files(one := LogDigest(), str(tmp_path / "m1.log"))
+
+    probes, clients = (row.plain for row in logs(one, zone=UTC, width=200)[-2:])
+
+    assert "harmless probe of `etcdscope audit`; 3 times" in probes
+    assert ("△" in probes, "△ a TLS handshake failed; 2 times" in clients) == (False, True)

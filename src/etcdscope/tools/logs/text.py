@@ -54,7 +54,7 @@ _CRITICAL = frozenset({WAL_CORRUPT, BACKEND_CORRUPT, RAFT_STATE_LOST, DISK_FULL,
                     "raft-stepped-down", "panic"})  # fmt: skip
 _ROUTINE = frozenset({"raft-leader", "leader-elected", "server-ready", "server-starting",
                     "peer-active", "member-promoted", "alarm-disarmed", "downgrade-running",
-                    "downgrade-finished"})  # fmt: skip
+                    "downgrade-finished", "audit-probe"})  # fmt: skip
 # A new cluster begins in term 1 and elects its first leader in term 2.
 _FIRST_ELECTION = frozenset({("raft-pre-candidate", 1), ("raft-candidate", 2)})
 
