@@ -240,11 +240,15 @@ def test_a_sentence_names_the_peer() -> None:
 @pytest.mark.parametrize(
     "layout",
     [
-        '{{"level":"warn","ts":"2027-01-09T22:38:37.5Z","caller":"embed/config_logging.go:194",'
-        '"msg":"rejected connection on client endpoint","remote-addr":"127.0.0.1:45680",'
-        '"server-name":"{}","error":"{}"}}\n',
-        '2027-01-09 22:38:37.500000 I | embed: rejected connection from "127.0.0.1:45680"'
-        ' (error "{1}", ServerName "{0}")\n',
+        (
+            '{{"level":"warn","ts":"2027-01-09T22:38:37.5Z","caller":"embed/config_logging.go:194",'
+            '"msg":"rejected connection on client endpoint","remote-addr":"127.0.0.1:45680",'
+            '"server-name":"{}","error":"{}"}}\n'
+        ),
+        (
+            '2027-01-09 22:38:37.500000 I | embed: rejected connection from "127.0.0.1:45680"'
+            ' (error "{1}", ServerName "{0}")\n'
+        ),
     ],
     ids=["json", "capnslog"],
 )

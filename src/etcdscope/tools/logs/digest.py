@@ -182,7 +182,8 @@ class LogDigest:
 
 def is_probe(event: LogEvent) -> bool:
     """Return whether a client only left during the handshake, as when it reads the certificate."""
-    return event.kind == "connection-rejected" and event.error.endswith("connection reset by peer")
+    has_left = event.error == "EOF" or event.error.endswith("connection reset by peer")
+    return event.kind == "connection-rejected" and has_left
 
 
 def _matters(event: LogEvent) -> bool:
