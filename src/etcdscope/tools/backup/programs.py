@@ -24,7 +24,7 @@ _VERSION_SECONDS: Final = 60.0
 _PR_SET_PDEATHSIG: Final = 1
 
 
-class Program(Struct, frozen=True):
+class InstalledProgram(Struct, frozen=True):
     """A program on PATH."""
 
     path: str
@@ -34,12 +34,12 @@ class Program(Struct, frozen=True):
         return BackupError(f"{self.path} {'.'.join(map(str, self.version))} {objection}")
 
 
-def find_etcd() -> Program | None:
+def find_etcd() -> InstalledProgram | None:
     """Blocks. Errors: BackupError."""
     return _find("etcd", "--version")
 
 
-def find_restorer() -> Program | None:
+def find_restorer() -> InstalledProgram | None:
     """Return etcdutl, or else an etcdctl that still does its work. Blocks. Errors: BackupError."""
     for name in ("etcdutl", "etcdctl"):
         if (program := _find(name, "version")) and has_restore_command(name, program.version):
@@ -47,7 +47,7 @@ def find_restorer() -> Program | None:
     return None
 
 
-def _find(name: str, argument: str) -> Program | None:
+def _find(name: str, argument: str) -> InstalledProgram | None:
     if not (path := shutil.which(name)):
         return None
     printed = b""
@@ -62,7 +62,7 @@ def _find(name: str, argument: str) -> Program | None:
     found = re.search(r"[Vv]ersion: (\S+)", printed.decode(errors="replace"))
     if not found or not (version := version_of(found[1])):
         raise BackupError(f"`{path} {argument}` prints no version.")
-    return Program(path, version)
+    return InstalledProgram(path, version)
 
 
 def _environment() -> dict[str, str]:

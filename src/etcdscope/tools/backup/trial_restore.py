@@ -22,7 +22,13 @@ from etcdscope.model.reading import Failure
 from etcdscope.tools.backup.contents import SnapshotContents, fingerprint_of
 from etcdscope.tools.backup.directory import require_temporary_space
 from etcdscope.tools.backup.new_data import WAL_BYTES, NewMember, make_data_directory
-from etcdscope.tools.backup.programs import Program, find_etcd, find_restorer, last_error, running
+from etcdscope.tools.backup.programs import (
+    InstalledProgram,
+    find_etcd,
+    find_restorer,
+    last_error,
+    running,
+)
 from etcdscope.tools.backup.results import BackupError, RestoreResult, no_progress
 
 _START_SECONDS: Final = 900.0  # etcd indexes every revision before it serves
@@ -33,7 +39,7 @@ _PAGE_BYTES: Final = 8 * 2**20
 class TrialRestore(Struct, frozen=True):
     """How to test a restore. ``bump``: None for as much as `backup restore` plans."""
 
-    etcd: Program
+    etcd: InstalledProgram
     bump: int | None = None
 
 
