@@ -9,10 +9,10 @@ from tests.system.tools.backup.test_unpack import MEMBER
 from tests.versions import SERIES, is_before
 
 from etcdscope_lab.cluster import Lab, LabSpec
-from etcdscope_lab.programs import find, numbers
+from etcdscope_lab.programs import find
 
 pytestmark = [pytest.mark.etcd, pytest.mark.slow]
-PREVIOUS = f"3.{numbers(SERIES)[1] - 1}"
+OLDER = "3.4" if SERIES == "3.5" else "3.5"  # the lab can download no later series
 
 
 def restorer(series):
@@ -51,17 +51,17 @@ async def test_programs_that_are_older_than_the_snapshot_are_refused(tmp_path):
     file = await snapshot_of(SERIES, tmp_path)
     words = f"is older than the snapshot, which is of etcd {SERIES}"
 
-    old_tool = await both(file, tmp_path / "a", etcd=SERIES, **restorer(PREVIOUS))
-    old_etcd, _ = await both(file, tmp_path / "b", etcd=PREVIOUS, **restorer(SERIES))
+    old_tool = await both(file, tmp_path / "a", etcd=SERIES, **restorer(OLDER))
+    old_etcd, _ = await both(file, tmp_path / "b", etcd=OLDER, **restorer(SERIES))
 
     assert_refused(*old_tool, words)
     assert (old_etcd.code, f"{words}, and a restore is no downgrade" in old_etcd.out) == (3, True)
 
 
 @pytest.mark.skipif(SERIES == "3.4", reason="no older series is tested")
-@pytest.mark.parametrize("etcd", [PREVIOUS, SERIES])
+@pytest.mark.parametrize("etcd", [OLDER, SERIES])
 async def test_a_newer_etcdutl_restores_an_older_snapshot(etcd, tmp_path):
-    file = await snapshot_of(PREVIOUS, tmp_path)
+    file = await snapshot_of(OLDER, tmp_path)
 
     trial, real = await both(file, tmp_path / "bin", etcd=etcd, **restorer(SERIES))
 
