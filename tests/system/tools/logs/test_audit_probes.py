@@ -20,4 +20,6 @@ async def test_the_probes_of_an_audit_are_called_harmless(series):
 
     assert "etcd refused a harmless probe" in shown.out, shown.told
     assert "a TLS handshake failed" not in shown.out
-    assert explained.out.startswith("Harmless: `etcdscope audit`"), explained.told
+    # 3.4 also logs the plain TCP probes, which have no name.
+    who = "somebody opens the TLS port" if series == "3.4" else "`etcdscope audit`"
+    assert explained.out.startswith(f"Harmless: {who}"), explained.told
