@@ -254,7 +254,7 @@ def test_cluster_that_does_not_answer_is_not_ready_for_an_upgrade(
 @pytest.mark.parametrize("version", ["3.9", "4", "latest", "3.6.x"])
 def test_an_unknown_version_is_no_verdict(version: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["upgrade", "--to", version]) == 3
-    assert "write 3.5, 3.6 or 3.7" in capsys.readouterr().err
+    assert "write 3.4, 3.5, 3.6 or 3.7" in capsys.readouterr().err
 
 
 # --- explain, completion ---------------------------------------------------------------------

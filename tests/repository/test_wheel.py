@@ -26,6 +26,7 @@ EXPECTED_FILES = (
     r"etcdscope/cli/completions\.json\.zst",
     r"etcdscope/clients/etcd/proto/descriptors\.binpb",
     r"etcdscope/(core/reference|tools/dashboard)/\w+\.json",
+    r"etcdscope/model/knowledge/releases\.toml",
     r"etcdscope/ui/web/benchmarks\.md",
     r"etcdscope/output/document/\w+\.css",
     PAGE + r"vendor/vendored\.toml",
@@ -73,6 +74,12 @@ def test_wheel_has_the_package_its_page_and_the_figures(wheel: zipfile.ZipFile) 
 @pytest.mark.parametrize("table", TABLES)
 def test_wheel_has_the_texts_as_json(wheel: zipfile.ZipFile, table: str) -> None:
     assert wheel.read(f"etcdscope/core/reference/{table}.json") == built_table(table)
+
+
+def test_wheel_has_the_list_of_etcd_releases(wheel: zipfile.ZipFile) -> None:
+    name = "model/knowledge/releases.toml"
+
+    assert wheel.read(f"etcdscope/{name}") == (PACKAGE / name).read_bytes()
 
 
 def test_wheel_has_no_stray_files(wheel: zipfile.ZipFile) -> None:

@@ -21,7 +21,9 @@ from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd
 
-TO_35, TO_36 = (3, 5, 30), (3, 6, 14)
+TO_35, TO_36 = (3, 5, 30), (3, 6, 18)
+# The 3.5 of these tests has defects that later patches fix.
+DEFECTS = {"target-known-bad": Level.WARNING}
 V2_KEY = "/v2/keys/old/application"
 TRAPS = {
     "backup",
@@ -146,7 +148,7 @@ async def test_a_trap_is_named_until_its_steps_are_done(
 
     assert levels(laid).get(check) is level
     assert next(c for c in laid.checks if c.id == check).steps
-    await assert_found(lab, backup, TO_35, {}, exact=exact)
+    await assert_found(lab, backup, TO_35, DEFECTS, exact=exact)
 
 
 # --- the upgrade ---------------------------------------------------------------------------------
@@ -154,7 +156,7 @@ async def test_a_trap_is_named_until_its_steps_are_done(
 
 async def test_after_the_steps_the_upgrade_works(lab: Lab, backup: Path, exact) -> None:
     """What 3.4 wrote to the WAL for /health, 3.6 would refuse: it is named on 3.5 as well."""
-    await assert_found(lab, backup, TO_35, {}, exact=exact)
+    await assert_found(lab, backup, TO_35, DEFECTS, exact=exact)
     assert await asked(lab, "GET", "/health") == 200
 
     for member in lab.members:

@@ -4,40 +4,108 @@ import re
 from pathlib import Path
 
 import pytest
+from tests.core.detect.windows import window
 
 from etcdscope.cli import main
+from etcdscope.model.knowledge.releases import releases
+from etcdscope.model.signal import AUTH_ON, AUTH_REVISION
 from etcdscope.model.values.kubernetes import APISERVER, StaticPod
-from etcdscope.tools.audit.advisories import LIST_DATE, assess_version
+from etcdscope.tools.audit.advisories import assess_version, unused_features
 from etcdscope.tools.audit.encryption import assess_flags
 from etcdscope.tools.audit.member import MemberAuditor
 from etcdscope.tools.audit.policy import AuditPolicy, skipped_ids
 from etcdscope.tools.audit.report import Assessment, check_of, report_of
 from etcdscope.tools.audit.rules import RULES
-from etcdscope.tools.audit.targets import AuditTarget
+from etcdscope.tools.audit.targets import AuditTarget, targets_of
 from etcdscope.tools.audit.text import sarif, text
+
+LIST_DATE = str(releases().checked)
 
 
 @pytest.mark.parametrize(
     ("version", "status", "count"),
     [
-        ("3.3.27", "fail", 7),
-        ("3.4.45", "fail", 3),
-        ("3.5.7", "fail", 7),
-        ("3.5.28", "fail", 4),
-        ("3.5.32", "fail", 2),
-        ("3.5.33", "pass", 0),
-        ("3.6.0", "fail", 6),
-        ("3.6.14", "pass", 0),
-        ("3.7.0", "fail", 2),
-        ("3.7.1", "pass", 0),
+        ("3.3.27", "fail", 10),
+        ("3.4.45", "fail", 6),
+        ("3.5.7", "fail", 10),
+        ("3.5.28", "fail", 7),
+        ("3.5.32", "fail", 5),
+        ("3.5.33", "fail", 3),
+        ("3.5.36", "fail", 2),
+        ("3.5.37", "fail", 1),
+        ("3.5.38", "unknown", 0),
+        ("3.6.0", "fail", 8),
+        ("3.6.17", "fail", 2),
+        ("3.6.18", "fail", 1),
+        ("3.6.19", "unknown", 0),
+        ("3.7.0", "fail", 4),
+        ("3.7.4", "fail", 2),
+        ("3.7.5", "fail", 1),
+        ("3.7.6", "unknown", 0),
         ("3.8.0", "unknown", 0),
     ],
 )
 def test_advisories_apply_by_release_series(version, status, count):
     found = assess_version(version)
 
-    assert (found.status, len(re.findall("CVE-|GHSA-", found.evidence))) == (status, count)
+    assert (found.status, len(named(found.evidence))) == (status, count)
     assert LIST_DATE in found.evidence
+
+
+def named(evidence):
+    return set(re.findall(r"(?:CVE-|GHSA-|etcd#)[\w-]+", evidence))
+
+
+def test_advisories_that_cannot_apply_are_named_with_the_reason():
+    found = assess_version("3.6.8", unused=unused_features({"name": "m1"}, auth_off=True))
+    may_apply, fix, without_auth, without_flag = found.evidence.split("; ")
+
+    assert (found.status, named(may_apply), fix) == ("fail", {"CVE-2026-73500"}, "fixed in 3.6.14")
+    assert without_auth.endswith("cannot apply, because authentication is off")
+    assert len(named(without_auth)) == 6
+    assert without_flag == (
+        "GHSA-3wh4-j44w-pg92 cannot apply, because --listen-client-http-urls is not set"
+    )
+
+
+@pytest.mark.parametrize(
+    ("settings", "may_apply"),
+    [
+        ({}, True),
+        ({"listen-client-http-urls": "https://a:1", "client-crl-file": "crl"}, True),
+        ({"listen-client-http-urls": "https://a:1"}, False),
+    ],
+)
+def test_a_flag_rules_an_advisory_out_only_if_all_settings_were_seen(settings, may_apply):
+    found = assess_version("3.6.8", unused=unused_features(settings, auth_off=False))
+
+    assert ("GHSA-3wh4-j44w-pg92 cannot apply" not in found.evidence) is may_apply
+
+
+@pytest.mark.parametrize(
+    ("signals", "settings", "status"),
+    [
+        ({}, {}, "fail"),
+        ({AUTH_ON: 0.0, AUTH_REVISION: 7.0}, {}, "pass"),
+        ({AUTH_REVISION: 1.0}, {}, "pass"),
+        ({AUTH_REVISION: 7.0}, {}, "fail"),
+        ({AUTH_ON: 1.0, AUTH_REVISION: 1.0}, {}, "fail"),
+        ({AUTH_ON: 1.0}, {"enable-grpc-gateway": "false"}, "pass"),
+    ],
+)
+def test_a_bypass_of_authentication_may_apply_unless_it_was_seen_not_to(signals, settings, status):
+    (target,) = targets_of(window({"m1": signals}, members="m1"), ())
+    found = assess_version("3.6.18", unused=unused_features(settings, auth_off=target.auth_off))
+
+    assert found.status == status
+    assert ("no release fixes etcd-io/etcd#23151" in found.evidence) is (status == "fail")
+
+
+def test_a_patch_that_is_newer_than_the_list_never_passes():
+    found = assess_version("3.6.19", unused=unused_features({"name": "m1"}, auth_off=True))
+
+    assert found.status == "unknown"
+    assert "are not known" in found.evidence
 
 
 def report(*statuses, complete=True, skip=()):

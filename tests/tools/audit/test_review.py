@@ -17,6 +17,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.restart import NEXT_START_ENDPOINT, RestartOutlook, RestartProblem
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_NODES, KUBERNETES
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline, SlowGrowth
+from etcdscope.model.knowledge.releases import releases
 from etcdscope.model.values.kubernetes import BackupSnapshot, Node, Nodes
 from etcdscope.tools.audit.fleet_text import audit_line
 from etcdscope.tools.audit.glance import AuditGlance
@@ -30,7 +31,7 @@ from etcdscope.ui.web.exposition import exposition
 GIB, DAY = 2.0**30, 86_400.0
 MEMBERS = ("m1", "m2", "m3")
 SOUND = {
-    s.VERSION: "3.5.33",
+    s.VERSION: "3.5.37",
     s.FLAGS: (),
     s.DB_BYTES: GIB / 4,
     s.DB_IN_USE_BYTES: GIB / 4,
@@ -86,7 +87,8 @@ def to_act_on(state, section, **facts):
         ({}, LARGE_WRITES, "snapshot-count", "3.7 GiB of memory"),
         ({"max-request-bytes": "33554432"}, {}, "max-request-bytes", "32 MiB"),
         ({}, {s.VERSION: "3.5.20"}, "version-known-bad", "fixed in 3.5.26"),
-        ({"pre-vote": "true"}, {s.VERSION: "3.4.45"}, "end-of-life", "2026-06-01"),
+        ({}, {s.VERSION: "3.6.8"}, "version-known-bad", "#21417, fixed in 3.6.9"),
+        ({}, {s.VERSION: "3.7.4"}, "version-known-bad", "Upgrade to 3.7.5 or later."),
     ],
 )
 def test_a_bad_setting_gets_one_line(settings, signals, rule, words):
@@ -103,7 +105,7 @@ def test_a_bad_setting_gets_one_line(settings, signals, rule, words):
         ({"election-timeout": "5000", "auto-compaction-retention": "8"}, {}, True),
         ({"auto-compaction-retention": "1h"}, {s.COMPACT_REVISION: 0.0}, False),
         ({"election-timeout": "8000"}, {s.PEER_RTT: {"m2": counted(ms700=40)}}, False),
-        ({}, LARGE_WRITES | {s.VERSION: "3.6.14"}, False),
+        ({}, LARGE_WRITES | {s.VERSION: "3.6.18"}, False),
     ],
     ids=["kubeadm", "kubespray", "first hour", "far apart", "no entries in memory"],
 )
@@ -111,6 +113,38 @@ def test_sound_settings_get_no_advice(settings, signals, kubernetes):
     of_all = dict.fromkeys(MEMBERS, settings)
 
     assert to_act_on(state_of(signals), "settings", settings=of_all, kubernetes=kubernetes) == {}
+
+
+def test_a_series_without_patches_has_the_date_of_its_end_and_defects_that_stay():
+    settings = dict.fromkeys(MEMBERS, {"pre-vote": "true"})
+
+    found = to_act_on(state_of({s.VERSION: "3.4.45"}), "settings", settings=settings)
+
+    assert [*found] == ["version-known-bad", "end-of-life"]
+    assert f"ended on 2026-06-01 ({releases().name})" in found["end-of-life"]
+    assert found["end-of-life"].endswith("etcdscope upgrade --to 3.5.")
+    assert found["version-known-bad"].endswith("Upgrade to 3.5.37 or later.")
+
+
+@pytest.mark.parametrize(
+    ("others", "m1", "levels"),
+    [
+        ("3.6.18", "3.6.18", ["fine"]),
+        ("3.6.5", "3.6.5", ["advice"]),
+        ("3.6.19", "3.6.19", ["unknown"]),
+        ("3.8.0", "3.8.0", ["unknown"]),
+        ("3.6.18", "3.7.0", ["advice", "fine"]),
+        ("3.5.20", "3.5.38", ["advice", "unknown"]),
+    ],
+)
+def test_each_version_is_compared_with_the_dated_list_of_defects(others, m1, levels):
+    state = state_of({s.VERSION: others}, {"m1": SOUND | {s.VERSION: m1}})
+
+    lines = [line for one in review(state, ReviewFacts()) for line in one.lines]
+    found = [line for line in lines if line.id == "version-known-bad"]
+
+    assert [line.level for line in found] == levels
+    assert all(releases().name in line.value for line in found)
 
 
 def test_etcd_must_not_compact_before_the_api_servers():

@@ -48,7 +48,7 @@ PLACES = {
     "/etc/kubernetes/static-pod-certs/secrets": "oc adm upgrade",
     "/opt/bitnami/etcd/bin/etcd": "--version INSTALLED_VERSION",
     "/snap/microk8s/8148/etcd": "snap refresh microk8s",
-    "/etc/kubernetes/pki/etcd/server.crt": "crictl pull registry.k8s.io/etcd:3.6.14-0",
+    "/etc/kubernetes/pki/etcd/server.crt": "crictl pull registry.k8s.io/etcd:3.6.18-0",
 }
 
 

@@ -28,7 +28,7 @@ def upgrade(
     *,
     to: Annotated[
         str,
-        Parameter(help="Version to upgrade to: 3.5, 3.6, 3.7, or a patch release such as 3.6.14."),
+        Parameter(help="Version to upgrade to: 3.5, 3.6, 3.7, or a patch release such as 3.6.18."),
     ],
     snapshot: Annotated[
         list[Path] | None,
@@ -75,8 +75,8 @@ def upgrade(
 
 
 def _not_evaluated(release: "Version", reason: str) -> "UpgradeReport":
+    from etcdscope.model.knowledge.version import format_version
     from etcdscope.tools.check.command import not_checked
-    from etcdscope.tools.upgrade.checks.releases import format_version
     from etcdscope.tools.upgrade.results import UpgradeReport
 
     checked, name = not_checked(reason), format_version(release[:2])
@@ -86,10 +86,15 @@ def _not_evaluated(release: "Version", reason: str) -> "UpgradeReport":
 
 def _release(text: str) -> "Version":
     """Return the release that is meant; the newest known one of a minor version."""
-    from etcdscope.tools.upgrade.checks.releases import NEWEST
+    from etcdscope.model.knowledge.releases import releases
+    from etcdscope.model.knowledge.version import format_version
 
-    found = re.fullmatch(r"v?3\.(\d+)(?:\.(\d+))?", text)
-    newest = NEWEST.get((3, int(found[1]))) if found else None
-    if not found or newest is None:
-        raise SettingsError(f"--to {text}: write 3.5, 3.6 or 3.7, or a release such as 3.6.14.")
-    return (*newest[:2], int(found[2])) if found[2] else newest
+    known, found = releases(), re.fullmatch(r"v?3\.(\d+)(?:\.(\d+))?", text)
+    series = known.by_minor.get((3, int(found[1]))) if found else None
+    if not found or series is None:
+        *earlier, last = (format_version(minor) for minor in known.by_minor)
+        raise SettingsError(
+            f"--to {text} is not known to the {known.name}: write {', '.join(earlier)} or {last},"
+            f" or a release such as {format_version(known.series[-1].newest)}."
+        )
+    return (*series.newest[:2], int(found[2])) if found[2] else series.newest

@@ -9,7 +9,7 @@ from etcdscope.core.runbooks.platforms import DEFAULT, PlatformAdapter, platform
 from etcdscope.core.runbooks.targets import aimed_at
 from etcdscope.core.runbooks.values import fill
 from etcdscope.model.incident import Step
-from etcdscope.model.knowledge.defrag_defects import defrag_defects
+from etcdscope.model.knowledge.releases import defrag_defects
 from etcdscope.model.plan import ClusterState, Manual, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import HostWork, Procedure, Remedy

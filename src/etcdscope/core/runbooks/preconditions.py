@@ -6,7 +6,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk, defrag_defects
+from etcdscope.model.knowledge.releases import crashes_on_full_disk, defrag_defects, releases
 from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.plan import (
     CORRUPT,
@@ -257,7 +257,7 @@ def _no_corrupt_alarm(cluster: ClusterState, _: MemberFacts) -> Readiness:
 def _safe_version(_: ClusterState, member: MemberFacts) -> Readiness:
     if version_of(member.version) is None:
         return Readiness(None, f"The version of {member.label} is unknown.")
-    if defects := defrag_defects(member.version, only_unavoidable=True):
+    if defects := defrag_defects(member.version, only_refused=True):
         return Readiness(False, f"{defects[0]} Upgrade {member.label} first.")
     return HOLDS
 
@@ -282,7 +282,7 @@ def _disk_space_known(cluster: ClusterState, member: MemberFacts) -> Readiness:
     return Readiness(
         None,
         f"The free disk space of {member.label} is unknown, and etcd {member.version} crashes if a"
-        " defragmentation fills the disk. Check that each member has"
+        f" defragmentation fills the disk ({releases().name}). Check that each member has"
         f" {mib(defragmentation_bytes(cluster, member))} free and add --allow-unknown-disk-space,"
         " or use --node-exporter.",
     )

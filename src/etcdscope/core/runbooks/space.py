@@ -10,7 +10,7 @@ from etcdscope.core.runbooks.preconditions import (
     required_voters,
     with_refusal,
 )
-from etcdscope.model.knowledge.defrag_defects import defrag_defects
+from etcdscope.model.knowledge.releases import defrag_defects
 from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.plan import (
     CORRUPT,

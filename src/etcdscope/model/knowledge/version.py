@@ -5,8 +5,6 @@ import re
 Version = tuple[int, int, int]
 _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 DEFAULT_QUOTA_BYTES = 2.0 * 1024**3  # the same in every version
-# The first version that can lose writes in a crash, and the one with the fix: etcd-io/etcd#13766.
-WRITE_LOSS_VERSION_RANGE = ((3, 5, 0), (3, 5, 3))
 
 
 def version_of(text: str | None) -> Version | None:
@@ -21,6 +19,10 @@ def version_text(version: Version) -> str:
 
 def series_text(version: tuple[int, ...]) -> str:
     return f"{version[0]}.{version[1]}"
+
+
+def format_version(version: tuple[int, ...]) -> str:
+    return ".".join(map(str, version))
 
 
 # From etcd's recovery guide: more revisions than a week of 1,500 writes a second.

@@ -14,7 +14,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.runtime.threads import in_thread
 from etcdscope.tools.audit import ports
-from etcdscope.tools.audit.advisories import assess_version
+from etcdscope.tools.audit.advisories import assess_version, unused_features
 from etcdscope.tools.audit.authorities import separate_ca
 from etcdscope.tools.audit.host import HostFacts, file_checks, host_facts
 from etcdscope.tools.audit.policy import AuditPolicy
@@ -59,6 +59,7 @@ class MemberAuditor:
             self._ports(target, (*target.peer_urls, *_plain_listeners(flags, "peer"))),
         )
         secured = [port for port in (*client, *peer) if not port.plaintext]
+        unused = unused_features({} if host.doubt else host.settings, auth_off=target.auth_off)
         assessed = {
             **dict(_of_side("client", client)),
             **dict(_of_side("peer", peer)),
@@ -69,7 +70,7 @@ class MemberAuditor:
             ],
             "authentication": await asyncio.gather(*(self._anonymous(target, p) for p in client)),
             "pprof": [await self._pprof(target, flags)],
-            "known-vulnerabilities": [assess_version(target.version, self.policy.skip)],
+            "known-vulnerabilities": [assess_version(target.version, self.policy.skip, unused)],
         }
         if self.kubernetes and secured:
             assessed["separate-ca"] = [

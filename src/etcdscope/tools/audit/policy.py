@@ -7,7 +7,7 @@ from typing import Literal
 from msgspec import Struct
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.tools.audit.advisories import ADVISORIES
+from etcdscope.model.knowledge.releases import releases
 from etcdscope.tools.audit.authorities import Bundle
 from etcdscope.tools.audit.encryption import PREFIXES
 from etcdscope.tools.audit.review.rules import ALL_RULES
@@ -25,9 +25,10 @@ class AuditPolicy(Struct, frozen=True, kw_only=True):
 
 def skipped_ids(words: Iterable[str]) -> frozenset[str]:
     """Resolve ids of checks, CIS numbers and advisories. Errors: SettingsError."""
-    known = {name.lower(): name for name in (*ALL_RULES, *(one.id for one in ADVISORIES))}
+    advisories = releases().advisories
+    known = {name.lower(): name for name in (*ALL_RULES, *(one.id for one in advisories))}
     known |= {rule.cis: rule.id for rule in RULES.values() if rule.cis}
-    known |= {alias.lower(): one.id for one in ADVISORIES for alias in one.aliases}
+    known |= {alias.lower(): one.id for one in advisories for alias in one.aliases}
     given = [part.strip().lower() for word in words for part in word.split(",") if part.strip()]
     for name in given:
         if name not in known:

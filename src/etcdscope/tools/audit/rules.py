@@ -104,8 +104,9 @@ _RULES: Final = (
         "known-vulnerabilities",
         "",
         "The version has no published vulnerability",
-        "Use --skip with the id of an advisory that does not apply or that your vendor has patched."
-        " Otherwise upgrade etcd. To see whether the cluster is ready, run"
+        "Use --skip with the id of an advisory that does not apply, that your vendor has patched,"
+        " or that no release fixes yet. Otherwise upgrade etcd."
+        " To see whether the cluster is ready, run"
         " etcdscope upgrade --to VERSION",
     ),
     AuditRule(

@@ -10,7 +10,7 @@ from etcdscope.agent.sources.procfs.matches import ProcessMatcher
 from etcdscope.core.detect.facts.nodes import pods
 from etcdscope.model.cluster import Member
 from etcdscope.model.records import replace
-from etcdscope.model.signal import PROCESS_START, VERSION
+from etcdscope.model.signal import AUTH_ON, AUTH_REVISION, PROCESS_START, VERSION
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import ETCD
 
@@ -23,6 +23,7 @@ class AuditTarget(Struct, frozen=True):
 
     ``endpoint``: where etcdscope reaches it. ``pid``: 0 if it runs on another host. ``pod_flags``:
     None unless it is known to be a static pod. ``started_at``: of its process, if known.
+    ``auth_off``: it was seen to run without authentication.
     """
 
     name: str
@@ -34,6 +35,7 @@ class AuditTarget(Struct, frozen=True):
     pid: int = 0
     pod_flags: Mapping[str, str] | None = None
     started_at: float | None = None
+    auth_off: bool = False
 
 
 def targets_of(window: Window, endpoints: Sequence[str]) -> list[AuditTarget]:
@@ -53,7 +55,14 @@ def _of_member(window: Window, member: Member) -> AuditTarget:
         window.last_response_at(member.id) is not None,
         pod_flags=next((dict(pod.flags) for pod in own), None),
         started_at=window.number(member.id, PROCESS_START),
+        auth_off=_auth_is_off(window, member.id),
     )
+
+
+def _auth_is_off(window: Window, member: str) -> bool:
+    """Authentication needs the user root, and the first user raises the auth revision above 1."""
+    is_on = window.number(member, AUTH_ON)
+    return window.number(member, AUTH_REVISION) == 1 if is_on is None else not is_on
 
 
 def with_local_pids(targets: Sequence[AuditTarget]) -> list[AuditTarget]:

@@ -19,7 +19,7 @@ from etcdscope.core.runbooks.fix import (
 from etcdscope.core.runbooks.preconditions import evaluate
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, warnings_and_critical
-from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk
+from etcdscope.model.knowledge.releases import crashes_on_full_disk
 from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import (
     ClusterState,

@@ -20,7 +20,7 @@ from tests.system.tools.audit.hardened import HardenedMember, free_address, issu
 from etcdscope.agent.sources.registry.reader import old_values
 from etcdscope.cli import main
 from etcdscope.tools.audit import encryption, host
-from etcdscope.tools.audit.advisories import ADVISORIES
+from etcdscope.model.knowledge.releases import releases
 from etcdscope.tools.audit.rules import RULES
 from etcdscope.tools.audit.text import schema
 
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.etcd, pytest.mark.skipif(os.getuid() != 0, reason="cha
 SECRET = "/registry/secrets/shop/database"
 ENCRYPTED, PLAIN = "k8s:enc:kms:v2:vault:0123", "hunter2"
 # Distributions lag behind etcd's releases.
-ACCEPTED = "--skip=" + ",".join(advisory.id for advisory in ADVISORIES)
+ACCEPTED = "--skip=" + ",".join(advisory.id for advisory in releases().advisories)
 VERIFIES = ("trusted-ca-file", "client-cert-auth")
 TLS_FLAGS = ("cert-file", "key-file", *VERIFIES)
 

@@ -8,6 +8,8 @@ from tests.system.e2e.agents import agent
 from tests.system.e2e.commands import run
 from tests.system.tools.audit.hardened import HardenedMember
 
+from etcdscope.model.knowledge.releases import releases
+from etcdscope.model.knowledge.version import version_of
 from etcdscope_lab import programs
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
@@ -29,7 +31,9 @@ async def test_the_defaults_of_kubeadm_get_no_advice_on_settings(load):
     async with Lab.start(LabSpec(version="3.5", like="kubeadm", load=load)) as lab:
         found = lines((await run("audit", "--json", *flags_of(lab))).json, "settings")
 
-    assert [line for line in found.values() if line["level"] != "fine"] == []
+    has_defects = bool(releases().defects_of(version_of(lab.version)))
+    not_fine = {name: line["level"] for name, line in found.items() if line["level"] != "fine"}
+    assert not_fine == ({"version-known-bad": "advice"} if has_defects else {})
     assert found.keys() >= {"election-timeout", "quota-size", "compaction", "snapshot-count"}
 
 

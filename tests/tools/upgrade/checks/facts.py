@@ -40,8 +40,8 @@ def stored(**learners: bool) -> tuple[StoredMembers, ...]:
 
 
 _OBSERVED = UpgradeFacts(
-    release=(3, 6, 14),
-    verdict=running("3.5.33"),
+    release=(3, 6, 18),
+    verdict=running("3.5.37"),
     at=states.AT,
     options=started({}),
     auth_on=False,

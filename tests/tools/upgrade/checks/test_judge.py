@@ -24,15 +24,15 @@ from etcdscope.tools.upgrade.checks.judge import evaluate_upgrade
 from etcdscope.tools.upgrade.results import UpgradeReport
 
 OK, WARNING, CRITICAL, UNKNOWN = Level.OK, Level.WARNING, Level.CRITICAL, Level.UNKNOWN
-TO_35, TO_37 = (3, 5, 33), (3, 7, 1)
-ON_36 = {"verdict": running("3.6.14"), "release": TO_37}
+TO_35, TO_37 = (3, 5, 37), (3, 7, 5)
+ON_36 = {"verdict": running("3.6.18"), "release": TO_37}
 DOWN = states.incident("member-down", Subject.member(M2), Severity.WARNING, "m2 is down")
 SLOW = states.incident("wal-fsync-slow", Subject.member(M2), Severity.WARNING, "m2's disk is slow")
 STALE = states.incident("backup-stale", CLUSTER, Severity.WARNING, "The backup is old")
-MIXED = running("3.6.14", "3.5.33", "3.5.33")
-*OTHERS, LAST = running("3.5.33").members
-LEARNER = replace(running("3.5.33"), members=(*OTHERS, replace(LAST, is_learner=True)))
-SILENT = replace(running("3.5.33"), members=(*OTHERS, states.gone(LAST, "refused")))
+MIXED = running("3.6.18", "3.5.37", "3.5.37")
+*OTHERS, LAST = running("3.5.37").members
+LEARNER = replace(running("3.5.37"), members=(*OTHERS, replace(LAST, is_learner=True)))
+SILENT = replace(running("3.5.37"), members=(*OTHERS, states.gone(LAST, "refused")))
 
 
 def judged(**changes: Any) -> UpgradeReport:
@@ -45,7 +45,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
         {"verdict": running("3.5.19")}, {"version-first": CRITICAL},
     ),
     "one member has an old patch": (
-        {"verdict": running("3.5.33", "3.5.33", "3.5.25")}, {"version-first": CRITICAL},
+        {"verdict": running("3.5.37", "3.5.37", "3.5.25")}, {"version-first": CRITICAL},
     ),
     "older than the guide asks for": (
         {"verdict": running("3.5.30")}, {"version-first": WARNING},
@@ -147,12 +147,18 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
     ),
     "auth after 3.4": ({"auth_on": True}, {}),
     "a target with known defects": ({"release": (3, 6, 2)}, {"target-known-bad": WARNING}),
+    "a target with the defect of defragmentation": (
+        {"release": (3, 6, 17)}, {"target-known-bad": WARNING},
+    ),
+    "a target that is newer than the list": (
+        {"release": (3, 6, 19)}, {"target-known-bad": UNKNOWN},
+    ),
     "a target that loses data": (
         {"verdict": running("3.4.23"), "release": (3, 5, 1)}, {"target-known-bad": CRITICAL},
     ),
     "a downgrade": ({"release": (3, 4, 45)}, {"downgrade": CRITICAL}),
     "back, half-way through an upgrade": (
-        {"verdict": MIXED, "release": (3, 5, 33)}, {"downgrade": WARNING},
+        {"verdict": MIXED, "release": (3, 5, 37)}, {"downgrade": WARNING},
     ),
     "one member's file says nothing of the others": (
         {"stored": stored()}, {"members-stored": UNKNOWN},
@@ -161,7 +167,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
         {"verdict": running("3.5.1"), "release": TO_35, "exact": True, "incidents": (DOWN,)},
         {"member-down": CRITICAL},
     ),
-    "it is there already": ({"release": (3, 5, 33)}, {}),
+    "it is there already": ({"release": (3, 5, 37)}, {}),
 }  # fmt: skip
 
 
@@ -188,7 +194,7 @@ def test_the_steps_stand_in_the_order_in_which_they_can_be_done() -> None:
         backup=None,
     )
 
-    assert report.path == ("3.5.33", "3.6.14", "3.7.1")
+    assert report.path == ("3.5.37", "3.6.18", "3.7.5")
     assert [(check.before, check.id) for check in report.checks] == [
         ("", "member-down"),
         ("", "backup"),
@@ -246,7 +252,7 @@ def test_the_leader_is_upgraded_last() -> None:
 
 @pytest.mark.parametrize("enabled", ["", "3.5.0"])
 def test_a_downgrade_that_etcd_supports_is_prepared_first(enabled: str) -> None:
-    (check,) = judged(**ON_36 | {"release": (3, 5, 33)}, downgrade_to=enabled).checks
+    (check,) = judged(**ON_36 | {"release": (3, 5, 37)}, downgrade_to=enabled).checks
 
     runs = [step.run for step in check.steps]
     assert any("downgrade enable 3.5" in run for run in runs) == (not enabled)
@@ -264,7 +270,7 @@ def test_a_missing_member_comes_back_before_another_is_defragmented() -> None:
 @pytest.mark.parametrize(("converted", "verdict"), [(3, "Ready"), (2, "Not ready")])
 def test_a_downgrade_is_ready_once_every_member_has_converted_its_storage(converted, verdict):
     stored = {member.id: "3.5.0" for member in ON_36["verdict"].members[:converted]}
-    facts = {"release": (3, 5, 33), "downgrade_to": "3.5.0", "storage_versions": stored}
+    facts = {"release": (3, 5, 37), "downgrade_to": "3.5.0", "storage_versions": stored}
 
     assert judged(**ON_36 | facts).summary == f"{verdict} for etcd 3.5: that is a downgrade."
 

@@ -84,18 +84,20 @@ def test_v2_keys_pass_if_every_member_skips_the_check(
     skipping = StartOptions({"v2-deprecation": "write-only-skip-check"})
     options, data = dict.fromkeys(members, skipping), (V2Data("/data", ("/old",)),)
 
-    assert bool(judged(release=(3, 6, patch), options=options, v2_data=data).checks) == blocked
+    checks = judged(release=(3, 6, patch), options=options, v2_data=data).checks
+
+    assert bool({check.id for check in checks} - {"target-known-bad"}) == blocked
 
 
 def test_members_that_run_the_release_are_not_restarted_again() -> None:
     assert "one member at a time: m3, then m2." in advice(verdict=MIXED)
-    assert "Upgrade only m3." in advice(verdict=running("3.6.14", "3.6.14", "3.5.33"))
+    assert "Upgrade only m3." in advice(verdict=running("3.6.18", "3.6.18", "3.5.37"))
 
 
 def test_a_version_on_the_way_is_installed_after_a_snapshot() -> None:
-    (check,) = judged(release=(3, 7, 1)).checks
+    (check,) = judged(release=(3, 7, 5)).checks
 
-    assert check.steps[0].run.startswith("etcdscope backup save . --name before-3.6.14 ")
+    assert check.steps[0].run.startswith("etcdscope backup save . --name before-3.6.18 ")
 
 
 def test_with_authentication_no_step_rolls_from_34() -> None:
@@ -115,9 +117,9 @@ def test_hashes_are_compared_at_one_revision() -> None:
 @pytest.mark.parametrize(
     ("runs", "release", "wanted"),
     [
-        ("3.5.33", (3, 4, 45), "--next-cluster-version-compatible"),
-        ("3.7.1", (3, 5, 33), "etcdscope upgrade --to 3.6"),
-        ("3.6.14", (3, 5, 30), "binary of etcd 3.5.30"),
+        ("3.5.37", (3, 4, 45), "--next-cluster-version-compatible"),
+        ("3.7.5", (3, 5, 37), "etcdscope upgrade --to 3.6"),
+        ("3.6.18", (3, 5, 30), "binary of etcd 3.5.30"),
     ],
 )
 def test_a_downgrade_keeps_the_writes(runs: str, release: tuple[int, ...], wanted: str) -> None:
@@ -133,7 +135,7 @@ def test_stored_learners_need_a_restart_after_the_last_member_has_the_fix() -> N
 
 
 def test_v2_keys_are_deleted_where_they_are_served() -> None:
-    for member in running("3.5.33").members:
+    for member in running("3.5.37").members:
         assert f"DELETE '{member.endpoint}/v2" in advice(v2_keys={member.id: ("/foo",)})
 
 

@@ -79,7 +79,7 @@ SETTINGS: Final = _rules(
     (
         "end-of-life",
         "The version still gets patches",
-        "To plan the upgrade, run etcdscope upgrade --to 3.5.",
+        "To plan the upgrade, run etcdscope upgrade --to VERSION.",
     ),
 )
 REVIEW_RULES: Final = RESTART | RECOVERY | CAPACITY | SETTINGS

@@ -11,8 +11,10 @@ from etcdscope.core.detect.families.consensus.elections import (
     timeouts_differ,
 )
 from etcdscope.core.detect.families.database.durability import fsync_off
+from etcdscope.model.changes.wording import plural
 from etcdscope.model.finding import Finding, Limits
-from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.knowledge.releases import releases
+from etcdscope.model.knowledge.version import Version, format_version, version_of
 from etcdscope.model.public.audit import AuditLine, Judgement
 from etcdscope.model.records import replace
 from etcdscope.model.signal import QUOTA_BYTES, VERSION
@@ -20,7 +22,7 @@ from etcdscope.model.text.formatting import size
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.timeseries.window import Window
 from etcdscope.tools.audit.review.capacity import ON_THEIR_HOSTS
-from etcdscope.tools.audit.review.findings import judged, line_of, lines_of, not_seen_of, source
+from etcdscope.tools.audit.review.findings import judged, line_of, lines_of, not_seen, not_seen_of
 from etcdscope.tools.audit.review.storage import (
     MemberSettings,
     compaction_lines,
@@ -33,7 +35,6 @@ from etcdscope.tools.audit.review.timeouts import (
     timeout_change,
     timeout_lines,
 )
-from etcdscope.tools.upgrade.checks.releases import format_version
 
 _MAX_REQUEST_BYTES: Final = 10 * 2**20  # recommendedMaxRequestBytes in server/etcdserver/server.go
 # Those that must be equal, and that no detector compares outside Kubernetes.
@@ -41,8 +42,6 @@ _COMPARED: Final = (
     *("auto-compaction-mode", "auto-compaction-retention"),
     *("max-request-bytes", "max-txn-ops", "snapshot-count"),
 )
-_OLDEST_SUPPORTED: Final = (3, 5)
-_END_OF_SUPPORT: Final = "According to its changelog, the support of 3.4 ended on 2026-06-01."
 
 
 def settings_lines(
@@ -139,17 +138,37 @@ def _each(window: Window, values: Mapping[str, str]) -> str:
 
 def _versions(window: Window, findings: Sequence[Finding]) -> Iterator[AuditLine]:
     texts = (window.string(member.id, VERSION, within=VERSION.keep) for member in window.members)
-    if not (oldest := min(filter(None, map(version_of, texts)), default=None)):
+    if not (versions := sorted({one for one in map(version_of, texts) if one})):
         return
-    name = f"etcd {format_version(oldest)}"
+    known, oldest = releases(), versions[0]
     yield from lines_of(window, findings, {"version-skew"})
-    yield from lines_of(window, findings, {"version-known-bad"}) or [
-        judged(
-            "version-known-bad",
-            "fine",
-            f"No defect of {name} is known.",
-            source("etcd's changelogs"),
+    detected = lines_of(window, findings, {"version-known-bad"})
+    yield from detected
+    yield from (_defects(one) for one in versions if known.is_older_than(one) or not detected)
+    # A series that is older than the list has ended before those in it.
+    ended = next((one for one in known.series if one.newest[:2] >= oldest[:2]), None)
+    if ended and ended.end_of_life:
+        basis = (
+            f"The support of {format_version(ended.newest[:2])} ended on {ended.end_of_life}"
+            f" ({known.name})."
         )
-    ]
-    if oldest[:2] < _OLDEST_SUPPORTED:
-        yield judged("end-of-life", "advice", f"{name} gets no more patches.", _END_OF_SUPPORT)
+        value = f"etcd {format_version(oldest)} gets no more patches."
+        line = judged("end-of-life", "advice", value, basis)
+        supported = next(one.newest[:2] for one in known.series if not one.end_of_life)
+        yield replace(line, change=line.change.replace("VERSION", format_version(supported)))
+
+
+def _defects(version: Version) -> AuditLine:
+    known, name = releases(), f"etcd {format_version(version)}"
+    if known.is_older_than(version):
+        what = f"the defects of {name}, which are not known to the {known.name}"
+        return not_seen("version-known-bad", what, "Upgrade etcdscope.")
+    if not (defects := known.defects_of(version)):
+        value = f"The {known.name} has no defect of {name}."
+        return judged("version-known-bad", "fine", value, "Source: etcd's changelogs.")
+    value = f"{name} has {plural(len(defects), 'known defect')} in the {known.name}."
+    each = "; ".join(f"{one.summary} ({one.id}, {one.fixed_in(version)})" for one in defects)
+    line = judged("version-known-bad", "advice", value, f"In that release, {each}.")
+    fixes = [fix for one in defects if (fix := one.fix_for(version))]
+    change = f"Upgrade to {format_version(max(fixes))} or later." if fixes else ""
+    return replace(line, change=change)

@@ -7,9 +7,10 @@ does not prevent the start as its flag would: it silently stops working.
 from collections.abc import Iterator, Mapping
 
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.tools.upgrade.checks.flags import FEATURE_GATES_FLAG, removed_settings
-from etcdscope.tools.upgrade.checks.releases import Minor, format_version, minors_between
+from etcdscope.tools.upgrade.checks.releases import Minor, minors_between
 from etcdscope.tools.upgrade.checks.seen import labels, oldest
 from etcdscope.tools.upgrade.checks.steps import set_flags
 from etcdscope.tools.upgrade.results import Check, UpgradeFacts

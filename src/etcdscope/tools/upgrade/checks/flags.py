@@ -9,9 +9,10 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
 
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.values.start import StartOptions
-from etcdscope.tools.upgrade.checks.releases import Minor, format_version, minors_between
+from etcdscope.tools.upgrade.checks.releases import Minor, minors_between
 from etcdscope.tools.upgrade.checks.seen import labels, oldest, responding_members
 from etcdscope.tools.upgrade.checks.steps import set_flags
 from etcdscope.tools.upgrade.results import Check, UpgradeFacts

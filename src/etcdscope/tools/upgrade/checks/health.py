@@ -5,9 +5,10 @@ from collections.abc import Iterable, Iterator
 from etcdscope.core.diagnose.causes import ABSENT, ISOLATED, UNREACHABLE
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident, Level, Step
+from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.text.formatting import format_evidence, rough_duration
-from etcdscope.tools.upgrade.checks.releases import REQUIRED, format_version
+from etcdscope.tools.upgrade.checks.releases import required_before
 from etcdscope.tools.upgrade.checks.seen import endpoints, labels, oldest, responding_members
 from etcdscope.tools.upgrade.checks.steps import snapshot_step
 from etcdscope.tools.upgrade.results import Check, UpgradeFacts
@@ -146,7 +147,7 @@ def check_learners(facts: UpgradeFacts) -> Iterator[Check]:
         return
     names = labels(facts, [m.id for m in members])
     # Older releases write a promotion only to the v2 store, which 3.6 no longer reads.
-    fixed_in = REQUIRED[3, 6]
+    fixed_in = required_before((3, 6))
     must_wait = oldest(facts) < fixed_in <= facts.release
     condition = (
         f"all members run {format_version(fixed_in)} or later, and " * must_wait

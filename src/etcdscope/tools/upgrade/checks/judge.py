@@ -3,10 +3,12 @@
 from collections.abc import Callable, Iterator, Sequence
 
 from etcdscope.model.incident import Level
+from etcdscope.model.knowledge.releases import releases
+from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.tools.upgrade.checks import config_files, flags, health, stores, versions
-from etcdscope.tools.upgrade.checks.releases import REQUIRED, format_version, upgrade_path
+from etcdscope.tools.upgrade.checks.releases import required_before, upgrade_path
 from etcdscope.tools.upgrade.checks.seen import newest, oldest, responding_members
 from etcdscope.tools.upgrade.checks.seen import versions as versions_of
 from etcdscope.tools.upgrade.checks.steps import install, snapshot_step
@@ -71,12 +73,12 @@ def _report(facts: UpgradeFacts) -> UpgradeReport:
         )
         summary = f"{readiness}. {reason}"
         return UpgradeReport(name, level, summary, facts.verdict, facts.at, checks=checks)
-    lowest, releases = oldest(facts), upgrade_path(oldest(facts), facts.release)
+    lowest, path = oldest(facts), upgrade_path(oldest(facts), facts.release)
     if newest(facts)[:2] > facts.release[:2]:
         return _downgrade_report(facts, name)
-    applicable = CHECKS if releases else PATCH_CHECKS
-    releases = releases or (facts.release,) * (facts.exact and lowest < facts.release)
-    if not releases:
+    applicable = CHECKS if path else PATCH_CHECKS
+    path = path or (facts.release,) * (facts.exact and lowest < facts.release)
+    if not path:
         return _up_to_date_report(facts, name)
     results = [check for run_check in applicable for check in run_check(facts)]
     checks = tuple(sorted(results, key=lambda check: _minor(check.before)))
@@ -88,7 +90,7 @@ def _report(facts: UpgradeFacts) -> UpgradeReport:
         _summary(name if applicable is CHECKS else format_version(facts.release), checks, level),
         facts.verdict,
         facts.at,
-        tuple(map(format_version, releases)),
+        tuple(map(format_version, path)),
         checks,
         (snapshot_step(format_version(facts.release)), *install(facts, facts.release))
         if ready
@@ -130,10 +132,11 @@ def _summary(name: str, checks: Sequence[Check], level: Level) -> str:
 
 def _notes(facts: UpgradeFacts) -> Iterator[str]:
     yield from facts.unread
-    if oldest(facts) < REQUIRED[3, 6] and facts.release >= (3, 6, 0) and not facts.stored:
+    yield from _dated(facts)
+    if oldest(facts) < required_before((3, 6)) and facts.release >= (3, 6, 0) and not facts.stored:
         yield (
             "the member list in the database files was not checked (--snapshot FILE); check it"
-            f" once all members run {format_version(REQUIRED[3, 6])} or later"
+            f" once all members run {format_version(required_before((3, 6)))} or later"
         )
     unchecked = sorted(m.name for m in responding_members(facts) if _without_variables(facts, m.id))
     if unchecked:
@@ -144,6 +147,19 @@ def _notes(facts: UpgradeFacts) -> Iterator[str]:
     if len(facts.verdict.members) == 1:
         yield "a single member: etcd is down for some seconds while it restarts"
     yield "keep all data directories: the upgrade needs them"
+
+
+def _dated(facts: UpgradeFacts) -> Iterator[str]:
+    """Yield the date of the list, and the versions that run although it does not know them."""
+    known = releases()
+    series = known.by_minor[facts.release[:2]]
+    yield (
+        f"releases and defects are from the {known.name}, whose newest patch of"
+        f" {format_version(facts.release[:2])} is {format_version(series.newest)}"
+        f" ({series.released})"
+    )
+    for version in sorted(set(filter(known.is_older_than, versions_of(facts).values()))):
+        yield f"the defects of etcd {format_version(version)} are not known: it is newer than that"
 
 
 def _without_variables(facts: UpgradeFacts, member: str) -> bool:
@@ -157,7 +173,10 @@ def _up_to_date_report(facts: UpgradeFacts, name: str) -> UpgradeReport:
     )
     caveat = ", but a downgrade is enabled" if checks else ""
     summary = f"The cluster runs etcd {format_version(oldest(facts))} already{caveat}."
-    return UpgradeReport(name, _level(checks), summary, facts.verdict, facts.at, checks=checks)
+    notes = tuple(_dated(facts))
+    return UpgradeReport(
+        name, _level(checks), summary, facts.verdict, facts.at, checks=checks, notes=notes
+    )
 
 
 def _downgrade_report(facts: UpgradeFacts, name: str) -> UpgradeReport:
@@ -165,4 +184,5 @@ def _downgrade_report(facts: UpgradeFacts, name: str) -> UpgradeReport:
     level = _level(checks)
     readiness = "Not ready" if level is Level.CRITICAL else "Ready"
     summary = f"{readiness} for etcd {name}: that is a downgrade."
-    return UpgradeReport(name, level, summary, facts.verdict, facts.at, checks=checks)
+    notes = tuple(_dated(facts))
+    return UpgradeReport(name, level, summary, facts.verdict, facts.at, checks=checks, notes=notes)

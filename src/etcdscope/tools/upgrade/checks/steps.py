@@ -2,10 +2,9 @@
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import MemberState, Step
-from etcdscope.model.knowledge.version import Version
+from etcdscope.model.knowledge.version import Version, format_version
 from etcdscope.model.remedy import BEFORE_EACH_RESTART, Procedure, remedy
 from etcdscope.model.text.printable import shell_word
-from etcdscope.tools.upgrade.checks.releases import format_version
 from etcdscope.tools.upgrade.checks.seen import endpoints, versions
 from etcdscope.tools.upgrade.results import UpgradeFacts
 

@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Sequence
 
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.values.start import StoredMembers, V2Data
-from etcdscope.tools.upgrade.checks.releases import REQUIRED, format_version
+from etcdscope.tools.upgrade.checks.releases import required_before
 from etcdscope.tools.upgrade.checks.seen import labels, leader_url, oldest
 from etcdscope.tools.upgrade.checks.steps import set_flags
 from etcdscope.tools.upgrade.results import Check, UpgradeFacts
@@ -33,7 +34,7 @@ CHECK_V2 = Step(
 # A member's record is rewritten when that member starts, but only on members that already have the
 # fix. See UpdateAttributes in server/etcdserver/api/membership/cluster.go.
 RESTART_AGAIN = Step(
-    f"While all run {format_version(REQUIRED[3, 6])} or later, restart each member"
+    f"While all run {format_version(required_before((3, 6)))} or later, restart each member"
     " once more, one at a"
     " time. That repairs its record in the files of all members."
 )
@@ -67,7 +68,7 @@ def check_stored_members(facts: UpgradeFacts) -> Iterator[Check]:
             )
     differences = [reason for stored in same_cluster for reason in _differences(facts, stored)]
     if differences:
-        needed = format_version(REQUIRED[3, 6])
+        needed = format_version(required_before((3, 6)))
         yield Check(
             "members-stored",
             Level.CRITICAL,
@@ -80,7 +81,7 @@ def check_stored_members(facts: UpgradeFacts) -> Iterator[Check]:
             ),
             "3.6",
         )
-    elif oldest(facts) >= REQUIRED[3, 6]:
+    elif oldest(facts) >= required_before((3, 6)):
         yield from _check_unread_files(same_cluster, len(known))
 
 

@@ -2,18 +2,10 @@
 
 from collections.abc import Iterator
 
-from etcdscope.core.detect.families.members.versions import DEFECTS
-from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level, Step
-from etcdscope.model.knowledge.version import Version
-from etcdscope.tools.upgrade.checks.releases import (
-    ADVISED,
-    NEWEST,
-    REQUIRED,
-    format_version,
-    minors_between,
-    upgrade_path,
-)
+from etcdscope.model.knowledge.releases import releases
+from etcdscope.model.knowledge.version import Version, format_version
+from etcdscope.tools.upgrade.checks.releases import minors_between, upgrade_path
 from etcdscope.tools.upgrade.checks.seen import (
     endpoints,
     labels,
@@ -29,12 +21,6 @@ AUTH_ENTRIES = (
     "3.4 cannot read the passwords that 3.5 writes to the log: users that change during the upgrade"
     " differ between members"
 )
-# The bugs that the required patches fix, by the version that needs them.
-PATCH_REASONS = {
-    (3, 6): "before 3.5.26 etcd may have stored voters as learners, or kept removed members: then"
-    " 3.6 does not start, or restores them",
-    (3, 7): "earlier patches may not work together with 3.7",
-}
 # 3.5 has no `etcdctl downgrade`. These steps are from the guide "Downgrade etcd from 3.5 to 3.4".
 DOWNGRADE_TO_34 = (
     Step("If authentication is enabled, disable it and delete all users."),
@@ -183,12 +169,13 @@ def check_storage_version(facts: UpgradeFacts) -> Iterator[Check]:
 
 def check_required_patch(facts: UpgradeFacts) -> Iterator[Check]:
     """Yield the patch release that must come before the next minor version."""
-    low, releases = oldest(facts), upgrade_path(oldest(facts), facts.release)
-    if len(releases) < 2 or releases[0][:2] != low[:2]:
+    low, path = oldest(facts), upgrade_path(oldest(facts), facts.release)
+    if len(path) < 2 or path[0][:2] != low[:2]:
         return
-    release, next_minor = releases[0], releases[1][:2]
-    required = low < REQUIRED[next_minor]
-    minimum = format_version(REQUIRED[next_minor] if required else ADVISED[next_minor])
+    release, next_minor = path[0], path[1][:2]
+    series = releases().by_minor[next_minor]
+    required = low < series.requires
+    minimum = format_version(series.requires if required else series.advises)
     yield Check(
         "version-first",
         Level.CRITICAL if required else Level.WARNING,
@@ -196,7 +183,7 @@ def check_required_patch(facts: UpgradeFacts) -> Iterator[Check]:
         if required
         else f"etcd's upgrade guide recommends {minimum} or later before"
         f" {format_version(next_minor)}",
-        (*_older_members(facts, release), *((PATCH_REASONS[next_minor],) if required else ())),
+        (*_older_members(facts, release), *((series.because,) if required else ())),
         _upgrade_steps(facts, release),
         format_version(next_minor),
     )
@@ -274,14 +261,24 @@ def check_auth(facts: UpgradeFacts) -> Iterator[Check]:
 
 
 def check_target_defects(facts: UpgradeFacts) -> Iterator[Check]:
-    release, newest = facts.release, NEWEST[facts.release[:2]]
-    defects = [d for d in DEFECTS if d.first <= release < d.fixed]
-    if defects:
+    release, known = facts.release, releases()
+    name, minor = format_version(release), format_version(release[:2])
+    if known.is_older_than(release):
         yield Check(
             "target-known-bad",
-            Level.CRITICAL if any(d.severity > Severity.INFO for d in defects) else Level.WARNING,
-            f"etcd {format_version(release)} has known defects",
-            tuple(f"{d.summary} ({d.issue}); fixed in {format_version(d.fixed)}" for d in defects),
-            (Step(f"Install {format_version(newest)} or later instead."),),
-            format_version(release[:2]),
+            Level.UNKNOWN,
+            f"The defects of etcd {name} are not known: it is newer than the {known.name}",
+            steps=(Step(f"Read etcd's changelog of {minor}, or upgrade etcdscope."),),
+            before=minor,
+        )
+    elif defects := known.defects_of(release):
+        fixes = [fix for d in defects if (fix := d.fix_for(release))]
+        better = max([*fixes, known.by_minor[release[:2]].newest])
+        yield Check(
+            "target-known-bad",
+            Level.CRITICAL if any(d.level == "warning" for d in defects) else Level.WARNING,
+            f"etcd {name} has known defects in the {known.name}",
+            tuple(f"{d.summary} ({d.id}); {d.fixed_in(release)}" for d in defects),
+            (Step(f"Install {format_version(better)} or later instead."),) * (better > release),
+            minor,
         )

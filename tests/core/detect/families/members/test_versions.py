@@ -4,13 +4,12 @@ import pytest
 from tests.core.detect.windows import NOW, Signals, found, window
 
 from etcdscope.core.detect.families.members.versions import (
-    DEFECTS,
-    Defect,
     members_returned,
     version_known_bad,
     version_skew,
 )
 from etcdscope.model.cluster import Member, MemberList
+from etcdscope.model.knowledge.releases import releases
 from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Observation, Reading, Value
@@ -80,7 +79,11 @@ def test_member_that_holds_the_cluster_back_is_named() -> None:
         pytest.param(running("3.5.30", "3.5.2", "3.5.30"), [("m2", "warning")], id="one member"),
         pytest.param(running("3.5.12", "3.5.12"), [("cluster", "info")], id="revokes leases"),
         pytest.param(running("3.5.30", "3.5.30", "3.5.30"), [], id="nothing that it can meet"),
-        pytest.param(running("3.6.14", "3.6.14", "3.6.14"), [], id="nothing known"),
+        pytest.param(running("3.6.18", "3.6.18", "3.6.18"), [], id="nothing known"),
+        pytest.param(running("3.6.5", "3.6.5", "3.6.5"), [], id="kubeadm 1.34"),
+        pytest.param(running("3.6.8", "3.6.8", "3.6.8"), [], id="kubeadm 1.36"),
+        pytest.param(running("3.7.0", "3.7.0", "3.7.0"), [], id="kubeadm 1.37"),
+        pytest.param(running("3.6.99", "3.6.99", "3.6.99"), [], id="newer than the list"),
         pytest.param(running("3.5.26"), [], id="a single member has nobody to bring back"),
         pytest.param(running("3.5.3"), [("cluster", "warning")], id="a single member loses writes"),
         pytest.param(running("4.0.0-rc.1"), [], id="to come"),
@@ -100,12 +103,11 @@ def test_defect_of_users_needs_users() -> None:
     assert issues(1.0) - issues(0.0) == {"etcd-io/etcd#14571"}
 
 
-@pytest.mark.parametrize("defect", [pytest.param(d, id=d.issue) for d in DEFECTS])
-def test_defect_was_fixed_within_its_minor_version(defect: Defect) -> None:
-    first, fixed = defect.first, defect.fixed
+def test_a_finding_counts_the_other_defects_and_gives_the_date_of_the_list() -> None:
+    (finding,) = version_known_bad(running("3.5.25", "3.5.25", "3.5.25"))
 
-    assert first[:2] == fixed[:2]
-    assert first < fixed
+    assert finding.summary.endswith(f"(5 more in the list of {releases().checked})")
+    assert "etcd-io/etcd#21417" in {one.value for one in finding.evidence}
 
 
 @pytest.mark.parametrize(

@@ -1,16 +1,13 @@
 """Detects mixed etcd versions, unfinished downgrades, and versions with known defects."""
 
-from collections.abc import Callable, Iterator
-from functools import partial
-
-from msgspec import Struct
+from collections.abc import Iterator
 
 from etcdscope.core.detect.detector import SLOW_PERIOD_SECONDS, detector
 from etcdscope.core.detect.facts.maintenance_calls import ever_requested
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.knowledge.defrag_defects import DEFRAG_DEFECTS, DefragDefect
-from etcdscope.model.knowledge.version import WRITE_LOSS_VERSION_RANGE, Version, version_of
+from etcdscope.model.knowledge.releases import Condition, Defect, releases
+from etcdscope.model.knowledge.version import Version, format_version, version_of
 from etcdscope.model.remedy import Procedure, remedy, restart_each
 from etcdscope.model.signal import AUTH_ON, DOWNGRADE_TARGET, MEMBER_LIST, VERSION
 from etcdscope.model.text.formatting import join_with_and
@@ -25,10 +22,6 @@ def _member_versions(window: Window) -> dict[str, Version]:
         m.id: version_of(window.string(m.id, VERSION, within=60.0)) for m in window.members
     }
     return {m: version for m, version in by_member.items() if version}
-
-
-def _format_version(version: Version) -> str:
-    return ".".join(map(str, version))
 
 
 @detector(
@@ -64,9 +57,9 @@ def version_skew(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.WARNING if stuck or skips_minor else Severity.INFO,
-        f"The members run etcd {_format_version(oldest)} ({oldest_members}) to"
-        f" {_format_version(newest)}{effect}",
-        tuple(window.evidence(m, VERSION, _format_version(v)) for m, v in by_member.items()),
+        f"The members run etcd {format_version(oldest)} ({oldest_members}) to"
+        f" {format_version(newest)}{effect}",
+        tuple(window.evidence(m, VERSION, format_version(v)) for m, v in by_member.items()),
         confidence=1.0,
     )
 
@@ -109,72 +102,15 @@ def downgrade_running(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
-def _always(_: Window) -> bool:
-    return True
-
-
-class Defect(Struct, frozen=True):
-    """A published defect of the versions from ``first`` up to, but not including, ``fixed``.
-
-    ``applies``: whether the defect can affect this cluster.
-    """
-
-    first: Version
-    fixed: Version
-    issue: str
-    summary: str
-    severity: Severity = Severity.INFO
-    applies: Callable[[Window], bool] = _always
-
-
-def _has_one_member(window: Window) -> bool:
-    return len(window.members) == 1
-
-
-def _has_peers(window: Window) -> bool:
-    return len(window.members) > 1
-
-
-def _has_learners(window: Window) -> bool:
-    return any(m.is_learner for m in window.members)
-
-
-def _has_auth_enabled(window: Window) -> bool:
-    return any(window.number(m.id, AUTH_ON) == 1 for m in window.members)
-
-
-def _exposed_by_defrag(defect: DefragDefect, window: Window) -> bool:
-    requested = (ever_requested(window, m.id, "Defragment") for m in window.members)
-    return any(requested) and (_has_peers(window) or not defect.needs_peers)
-
-
-_LEASE_REVOCATION_SUMMARY = "a leader that was stalled can revoke leases that clients are renewing"
-# Taken from etcd's changelogs and the issues that they cite, most severe first.
-DEFECTS = (
-    Defect(*WRITE_LOSS_VERSION_RANGE, "etcd-io/etcd#13766",
-           "after a crash under load, a member can have different data from the rest",
-           Severity.WARNING),
-    Defect((3, 5, 0), (3, 5, 5), "etcd-io/etcd#14370",
-           "a single member can lose an acknowledged write when it crashes",
-           Severity.WARNING, _has_one_member),
-    *(Defect(d.first, d.fixed, d.issue, d.summary, Severity.WARNING,
-             _has_peers if d.needs_peers else _always)
-      for d in DEFRAG_DEFECTS if not d.avoidable),
-    Defect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14571",
-           "with auth on, a member that recovers from a snapshot can have different data",
-           Severity.WARNING, _has_auth_enabled),
-    Defect((3, 5, 0), (3, 5, 13), "etcd-io/etcd#15247", _LEASE_REVOCATION_SUMMARY),
-    Defect((3, 5, 0), (3, 5, 13), "etcd-io/etcd#17529",
-           "a watch can miss events after a compaction"),
-    Defect((3, 5, 1), (3, 5, 20), "etcd-io/etcd#19557",
-           "a restart can undo the promotion of a learner", applies=_has_learners),
-    Defect((3, 5, 0), (3, 5, 26), "etcd-io/etcd#20967",
-           "an upgrade to 3.6 can bring back removed members: upgrade to 3.5.26 first",
-           applies=_has_peers),
-    Defect((3, 6, 0), (3, 6, 5), "etcd-io/etcd#15247", _LEASE_REVOCATION_SUMMARY),
-    *(Defect(d.first, d.fixed, d.issue, d.summary, applies=partial(_exposed_by_defrag, d))
-      for d in DEFRAG_DEFECTS if d.avoidable),
-)  # fmt: skip
+def _conditions(window: Window) -> dict[Condition, bool]:
+    members = window.members
+    return {
+        "auth": any(window.number(m.id, AUTH_ON) == 1 for m in members),
+        "defragmented": any(ever_requested(window, m.id, "Defragment") for m in members),
+        "learners": any(m.is_learner for m in members),
+        "one-member": len(members) == 1,
+        "peers": len(members) > 1,
+    }
 
 
 @detector(
@@ -191,38 +127,43 @@ DEFECTS = (
 def version_known_bad(window: Window, limits: Limits) -> Iterator[Finding]:
     """The cluster runs a version with a published defect that can affect it.
 
-    Signal:  the version of every member compared with a table of defects, and whether learners,
-             users or further members are there to trigger them.
+    Signal:  the version of every member compared with a dated list of defects, and whether
+             learners, users or further members are there to trigger them.
     Source:  Maintenance.Status; etcd's changelogs.
     Means:   The severity depends on the defect. The finding names the most serious one first and is
              reported once.
+    Not:     a defect that needs a rare event, such as a power cut at a certain moment, or a release
+             that is newer than the list. etcdscope audit reports both.
     Next:    If the defect loses data, data-diverged shows whether it has.
     """
-    by_member = _member_versions(window)
+    by_member, known, holds = _member_versions(window), releases(), _conditions(window)
     affected_by: dict[Defect, list[str]] = {}
-    for defect in DEFECTS:
-        affected = [m for m, v in by_member.items() if defect.first <= v < defect.fixed]
-        if affected and defect.applies(window):
+    for defect in known.defects:
+        affected = [m for m, version in by_member.items() if defect.affects(version)]
+        if affected and all(holds[condition] for condition in defect.needs):
             affected_by[defect] = affected
-    if not affected_by:
+    reported = [defect for defect in affected_by if defect.level != "advice"]
+    if not reported:
         return
-    worst = max(affected_by, key=lambda d: d.severity)  # a tie goes to the earlier entry
+
+    def fixed_in(defect: Defect) -> str:
+        return defect.fixed_in(max(by_member[m] for m in affected_by[defect]))
+
+    worst = max(reported, key=lambda d: d.level == "warning")  # a tie goes to the earlier entry
     members = affected_by[worst]
-    versions = ", ".join(sorted({_format_version(by_member[m]) for m in members}))
-    more = f" ({len(affected_by) - 1} more known)" if len(affected_by) > 1 else ""
+    versions = ", ".join(sorted({format_version(by_member[m]) for m in members}))
+    more = f"{len(affected_by) - 1} more in the " if len(affected_by) > 1 else ""
     yield Finding(
         Subject.member(members[0]) if len(members) == 1 and len(by_member) > 1 else CLUSTER,
-        worst.severity,
-        f"etcd {versions} has a known defect, fixed in {_format_version(worst.fixed)}:"
-        f" {worst.summary}"
-        f" ({worst.issue}){more}",
+        Severity.WARNING if worst.level == "warning" else Severity.INFO,
+        f"etcd {versions} has a known defect, {fixed_in(worst)}: {worst.summary} ({worst.id})"
+        f" ({more}{known.name})",
         tuple(
-            Evidence("defect", d.issue, source=VERSION.source,
-                     says=f"{d.summary}; fixed in {_format_version(d.fixed)}")
+            Evidence("defect", d.id, source=VERSION.source, says=f"{d.summary}; {fixed_in(d)}")
             for d in affected_by
         ),
         confidence=1.0,
-    )  # fmt: skip
+    )
 
 
 @detector(

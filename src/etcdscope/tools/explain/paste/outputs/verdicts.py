@@ -13,11 +13,8 @@ from typing import Final, NamedTuple
 from etcdscope.clients.etcd.logs.quantities import parse_go_duration
 from etcdscope.core.reference import situations
 from etcdscope.model.knowledge import thresholds
-from etcdscope.model.knowledge.version import (
-    DEFAULT_QUOTA_BYTES,
-    WRITE_LOSS_VERSION_RANGE,
-    version_of,
-)
+from etcdscope.model.knowledge.releases import LOSES_WRITES, releases
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES, version_of
 from etcdscope.model.text.addresses import hosts, is_loopback
 from etcdscope.model.text.formatting import join_with_and, share
 from etcdscope.model.text.numbers import parse_uint
@@ -115,11 +112,10 @@ def _evaluate_status(output: EtcdctlOutput) -> Iterator[OutputFinding]:
     if unsafe := [
         version
         for version in versions
-        if WRITE_LOSS_VERSION_RANGE[0] <= (version_of(version) or ()) < WRITE_LOSS_VERSION_RANGE[1]
+        if (numbers := version_of(version)) and releases().defect(LOSES_WRITES).affects(numbers)
     ]:
-        yield OutputFinding(
-            "version-loses-writes", {"versions": join_with_and(sorted(unsafe))} | leader
-        )
+        values = {"versions": join_with_and(sorted(unsafe)), "list": releases().name}
+        yield OutputFinding("version-loses-writes", values | leader)
     if learners := [row for row in rows if row.get("is_learner") == "true"]:
         endpoints = join_with_and(row["endpoint"] for row in learners)
         yield OutputFinding(
