@@ -6,6 +6,8 @@ from collections.abc import Mapping
 import pytest
 
 from etcdscope.clients.etcd.v2data import v2_data
+from etcdscope.model.knowledge.releases import PANICS_ON_WAL_OF_35, releases
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.tools.upgrade.checks.flags import REMOVED_FLAGS
 from etcdscope_lab import programs
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
@@ -35,13 +37,17 @@ def test_each_removed_flag_is_refused(minor: tuple[int, int], flags: Mapping[str
 
 
 @pytest.mark.asyncio
-async def test_37_needs_a_raft_snapshot_after_the_upgrade_from_35() -> None:
+async def test_early_37_needs_a_raft_snapshot_after_the_upgrade_from_35() -> None:
     for series in ("3.6", "3.7"):
         etcd(series)
     async with Lab.start(LabSpec(members=1, version="3.5", network="loopback")) as lab:
         (member,) = lab.members
         await lab.restart_member("m1", version="3.6")
         assert v2_data(member.data_dir).published
+        version = version_of(programs.find("etcd", "3.7").version)
+        if not releases().defect(PANICS_ON_WAL_OF_35).affects(version):
+            await lab.restart_member("m1", version="3.7")
+            return
         with pytest.raises(LabError, match="unmarshal should never fail"):
             await lab.restart_member("m1", version="3.7")
 

@@ -13,11 +13,11 @@ from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.core.diagnose.step import State
 from etcdscope.model import signal as s
 from etcdscope.model.incident import DetectionResult
+from etcdscope.model.knowledge.releases import releases
 from etcdscope.model.records import replace
 from etcdscope.model.restart import NEXT_START_ENDPOINT, RestartOutlook, RestartProblem
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_NODES, KUBERNETES
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline, SlowGrowth
-from etcdscope.model.knowledge.releases import releases
 from etcdscope.model.values.kubernetes import BackupSnapshot, Node, Nodes
 from etcdscope.tools.audit.fleet_text import audit_line
 from etcdscope.tools.audit.glance import AuditGlance

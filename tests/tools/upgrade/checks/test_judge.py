@@ -76,10 +76,21 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
         {"v2_data": (V2Data("/data", requests={"QGET": 7}),)}, {"v2-wal": CRITICAL},
     ),
     "requests of 3.5 itself, before 3.6": ({"v2_data": (V2Data("/data", published=4),)}, {}),
-    "requests of 3.5 itself, before 3.7": (
-        {**ON_36, "v2_data": (V2Data("/data", published=4),)}, {"v2-wal": CRITICAL},
+    "requests of 3.5 itself, before 3.7.3": (
+        {**ON_36, "release": (3, 7, 3), "v2_data": (V2Data("/data", published=4),)},
+        {"v2-wal": CRITICAL, "target-known-bad": WARNING},
     ),
-    "data directories are not read before 3.7": ({**ON_36, "v2_data": ()}, {"v2-wal": UNKNOWN}),
+    "requests of 3.5 itself, which 3.7.5 skips": (
+        {**ON_36, "v2_data": (V2Data("/data", published=4),)}, {},
+    ),
+    "requests of v2 clients, before 3.7.5": (
+        {**ON_36, "v2_data": (V2Data("/data", requests={"PUT": 1}),)}, {"v2-wal": CRITICAL},
+    ),
+    "data directories are not read before 3.7.3": (
+        {**ON_36, "release": (3, 7, 3), "v2_data": ()},
+        {"v2-wal": UNKNOWN, "target-known-bad": WARNING},
+    ),
+    "data directories need not be read before 3.7.5": ({**ON_36, "v2_data": ()}, {}),
     "data directories are not read": ({"v2_data": ()}, {"v2-wal": UNKNOWN}),
     "a flag is refused": ({"options": started({"enable-v2": "true"})}, {"flags-refused": CRITICAL}),
     "a value is refused": (

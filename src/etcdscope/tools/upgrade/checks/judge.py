@@ -8,7 +8,7 @@ from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.tools.upgrade.checks import config_files, flags, health, stores, versions
-from etcdscope.tools.upgrade.checks.releases import required_before, upgrade_path
+from etcdscope.tools.upgrade.checks.releases import newest_patch, required_before, upgrade_path
 from etcdscope.tools.upgrade.checks.seen import newest, oldest, responding_members
 from etcdscope.tools.upgrade.checks.seen import versions as versions_of
 from etcdscope.tools.upgrade.checks.steps import install, snapshot_step
@@ -17,6 +17,7 @@ from etcdscope.tools.upgrade.results import Check, UpgradeFacts, UpgradeReport
 CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (
     health.check_incidents,
     health.check_restarts,
+    versions.check_versions_known,
     versions.check_pending_downgrade,
     versions.check_mixed_versions,
     versions.check_storage_version,
@@ -39,6 +40,7 @@ CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (
 PATCH_CHECKS = (
     health.check_incidents,
     health.check_restarts,
+    versions.check_versions_known,
     versions.check_pending_downgrade,
     health.check_data_compared,
     health.check_backup,
@@ -73,7 +75,9 @@ def _report(facts: UpgradeFacts) -> UpgradeReport:
         )
         summary = f"{readiness}. {reason}"
         return UpgradeReport(name, level, summary, facts.verdict, facts.at, checks=checks)
-    lowest, path = oldest(facts), upgrade_path(oldest(facts), facts.release)
+    if not facts.exact:
+        facts = replace(facts, release=newest_patch(facts, facts.release))
+    lowest, path = oldest(facts), upgrade_path(facts)
     if newest(facts)[:2] > facts.release[:2]:
         return _downgrade_report(facts, name)
     applicable = CHECKS if path else PATCH_CHECKS
@@ -144,6 +148,7 @@ def _notes(facts: UpgradeFacts) -> Iterator[str]:
             f"ETCD_* variables of {join_with_and(unchecked)} are unknown; run etcdscope on the"
             " member's host"
         )
+    yield from stores.notes_on_wal(facts)
     if len(facts.verdict.members) == 1:
         yield "a single member: etcd is down for some seconds while it restarts"
     yield "keep all data directories: the upgrade needs them"
@@ -168,6 +173,10 @@ def _without_variables(facts: UpgradeFacts, member: str) -> bool:
 
 
 def _up_to_date_report(facts: UpgradeFacts, name: str) -> UpgradeReport:
+    if unknown := tuple(versions.check_versions_known(facts)):
+        summary = f"Whether the whole cluster runs etcd {name} is unknown. {unknown[0].summary}."
+        found = (*health.check_incidents(facts), *unknown)
+        return UpgradeReport(name, Level.UNKNOWN, summary, facts.verdict, facts.at, checks=found)
     checks = tuple(
         replace(check, level=Level.WARNING) for check in versions.check_pending_downgrade(facts)
     )

@@ -2,6 +2,8 @@
 
 from etcdscope.model.knowledge.releases import releases
 from etcdscope.model.knowledge.version import Version
+from etcdscope.tools.upgrade.checks.seen import oldest, versions
+from etcdscope.tools.upgrade.results import UpgradeFacts
 
 Minor = tuple[int, int]
 
@@ -11,15 +13,20 @@ def minors_between(oldest: Version, target: Minor) -> tuple[Minor, ...]:
     return tuple((3, minor) for minor in range(oldest[1] + 1, target[1] + 1))
 
 
-def upgrade_path(oldest: Version, release: Version) -> tuple[Version, ...]:
-    """Return the releases to install, one after the other."""
-    minors = minors_between(oldest, release[:2])
-    if not minors:
+def upgrade_path(facts: UpgradeFacts) -> tuple[Version, ...]:
+    """Return the releases to install, one after the other; none within a minor version."""
+    low = oldest(facts)
+    if not (minors := minors_between(low, facts.release[:2])):
         return ()
     series = releases().by_minor
     wanted = max(series[minors[0]].requires, series[minors[0]].advises)
-    on_the_way = [oldest[:2]] * (oldest < wanted) + [*minors[:-1]]
-    return (*(series[minor].newest for minor in on_the_way), release)
+    on_the_way = [low[:2]] * (low < wanted) + [*minors[:-1]]
+    return (*(newest_patch(facts, series[minor].newest) for minor in on_the_way), facts.release)
+
+
+def newest_patch(facts: UpgradeFacts, release: Version) -> Version:
+    """Return the release, or a later patch of it that a member already runs."""
+    return max([release, *(one for one in versions(facts).values() if one[:2] == release[:2])])
 
 
 def required_before(minor: Minor) -> Version:

@@ -38,6 +38,12 @@ def versions(facts: UpgradeFacts) -> dict[str, Version]:
     return {member: version for member, version in parsed.items() if version}
 
 
+def without_version(facts: UpgradeFacts) -> list[str]:
+    """Return the ids of the members that may run any version."""
+    known = versions(facts)
+    return [member.id for member in facts.verdict.members if member.id not in known]
+
+
 def oldest(facts: UpgradeFacts) -> Version:
     """Return the lowest version, which decides how the cluster behaves."""
     return min(versions(facts).values())

@@ -1,11 +1,13 @@
 """Steps that several checks of an upgrade share."""
 
+from collections.abc import Collection, Iterator
+
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import MemberState, Step
 from etcdscope.model.knowledge.version import Version, format_version
 from etcdscope.model.remedy import BEFORE_EACH_RESTART, Procedure, remedy
 from etcdscope.model.text.printable import shell_word
-from etcdscope.tools.upgrade.checks.seen import endpoints, versions
+from etcdscope.tools.upgrade.checks.seen import endpoints, labels, versions, without_version
 from etcdscope.tools.upgrade.results import UpgradeFacts
 
 
@@ -28,13 +30,46 @@ def install(facts: UpgradeFacts, release: Version, *, back: bool = False) -> tup
     """Return the steps to install a release where it is missing, on the leader last.
 
     With ``back``, this is a downgrade of the members that run a later minor version.
+    A member whose version is not known is left out, because it may be upgraded already.
     """
-    done = {
-        member
+    due = {
+        member: version
         for member, version in versions(facts).items()
-        if version[:2] == release[:2] and (back or version >= release)
+        if (version[:2] > release[:2] if back else version < release)
     }
-    members = sorted((m for m in facts.verdict.members if m.id not in done), key=_leader_last)
+    tools = Step(
+        f"Once all members run {format_version(release[:2])}, install etcdutl and etcdctl of etcd"
+        f" {format_version(release)} wherever you use them. A restore needs the etcdutl of the"
+        " same minor version."
+    )
+    changes_minor = any(version[:2] != release[:2] for version in due.values())
+    return (
+        *(() if back else _others(facts, release)),
+        *_on_members(facts, release, due, back=back),
+        *[tools] * changes_minor,
+    )
+
+
+def _others(facts: UpgradeFacts, release: Version) -> Iterator[Step]:
+    """Yield what becomes of the members that run a later release, or may do so."""
+    name, unknown = format_version(release), without_version(facts)
+    ahead = {member: version for member, version in versions(facts).items() if version > release}
+    if facts.deployment.rolls and ahead:
+        yield Step(
+            f"This platform installs {name} on all members. For {labels(facts, ahead)}, that is a"
+            f" rollback from {format_version(max(ahead.values()))}."
+        )
+    if unknown:
+        yield Step(
+            f"The version of {labels(facts, unknown)} is not known, so {name} may be a rollback"
+            " there. Run this again once every member reports its version."
+        )
+
+
+def _on_members(
+    facts: UpgradeFacts, release: Version, due: Collection[str], *, back: bool
+) -> tuple[Step, ...]:
+    members = sorted((m for m in facts.verdict.members if m.id in due), key=_leader_last)
     names = ", then ".join(member.name for member in members)
     verb, name = "Downgrade" if back else "Upgrade", format_version(release)
     list_members = len(facts.verdict.members) > 1 and not facts.deployment.rolls

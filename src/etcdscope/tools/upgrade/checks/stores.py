@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.knowledge.releases import PANICS_ON_WAL_OF_35, releases
 from etcdscope.model.knowledge.version import format_version
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.values.start import StoredMembers, V2Data
@@ -18,8 +19,8 @@ HEALTH_REQUESTS = (
     "etcd 3.4 writes a v2 request to the WAL for each call of /health, as does 3.5 with --enable-v2"
 )
 STARTUP_REQUESTS = (
-    "etcd 3.5 writes a v2 request to the WAL at each start; 3.7 cannot read it and panics. A member"
-    " is safe once it has written a raft snapshot after the whole cluster's upgrade to 3.6"
+    "etcd 3.5 writes a v2 request to the WAL at each start, and early patches of 3.7 panic on it."
+    " A member is safe once it has written a raft snapshot after the whole cluster's upgrade to 3.6"
 )
 NEWER_SNAPSHOT = Step(
     "Or check there that the newest snapshot file is younger than the upgrade of the last member"
@@ -193,13 +194,24 @@ def check_v2_requests(facts: UpgradeFacts) -> Iterator[Check]:
             "The last raft snapshot or the WAL has v2 data or requests",
             "On 3.5, without v2 keys and without --enable-v2",
         )
-    elif oldest(facts)[:2] == (3, 6) and facts.release >= (3, 7, 0):
-        yield from _v2_wal(
-            facts,
-            "3.7",
-            [data for data in facts.v2_data if data.requests or data.published],
-            "The WAL has requests of etcd 3.5 and no raft snapshot after them",
-            "On 3.6",
+    elif _upgrades_from_36(facts):
+        panics = releases().defect(PANICS_ON_WAL_OF_35).affects(facts.release)
+        affected = [data for data in facts.v2_data if data.requests or (panics and data.published)]
+        if panics or affected:
+            summary = "The WAL has requests of etcd 3.5 and no raft snapshot after them"
+            yield from _v2_wal(facts, "3.7", affected, summary, "On 3.6")
+
+
+def notes_on_wal(facts: UpgradeFacts) -> Iterator[str]:
+    """The target reads what 3.5 wrote at its starts, but a platform may ship an earlier patch."""
+    known = releases()
+    defect = known.defect(PANICS_ON_WAL_OF_35)
+    read = {data.member for data in facts.v2_data if not data.published}
+    is_clean = read >= {member.id for member in facts.verdict.members}
+    if _upgrades_from_36(facts) and not (defect.affects(facts.release) or is_clean):
+        yield (
+            f"install no patch of 3.7 before {format_version(defect.fixed[0])} without checking it"
+            f" with --to: there, {defect.summary} ({defect.id}, {known.name})"
         )
 
 
@@ -252,6 +264,10 @@ def _describe_requests(data: V2Data) -> str:
 def _describe_keys(keys: tuple[str, ...]) -> str:
     more = f" and {len(keys) - _MAX_KEYS_SHOWN} more" if len(keys) > _MAX_KEYS_SHOWN else ""
     return ", ".join(keys[:_MAX_KEYS_SHOWN]) + more
+
+
+def _upgrades_from_36(facts: UpgradeFacts) -> bool:
+    return oldest(facts)[:2] == (3, 6) < facts.release[:2]
 
 
 def _upgrades_to_36(facts: UpgradeFacts) -> bool:

@@ -13,6 +13,7 @@ from etcdscope.tools.upgrade.checks.seen import (
     newest,
     oldest,
     versions,
+    without_version,
 )
 from etcdscope.tools.upgrade.checks.steps import install, snapshot_step
 from etcdscope.tools.upgrade.results import Check, UpgradeFacts
@@ -39,15 +40,15 @@ def plan_downgrade(facts: UpgradeFacts) -> Check:
         Step(f"Remove flags that {name} does not know, or write their old names."),
         *install(facts, facts.release, back=True),
     )
-    if low[:2] == minor:  # the cluster version is that of the oldest member
+    if low[:2] <= minor:  # the cluster version is that of the oldest member
         later = [member for member, version in versions(facts).items() if version[:2] > minor]
         runs = "runs" if len(later) == 1 else "run"
         return Check(
             "downgrade",
             Level.WARNING,
             f"{labels(facts, later)} {runs} {format_version(high)}: the cluster"
-            f" still behaves as {name}, so"
-            f" they can return to it",
+            f" still behaves as {format_version(low[:2])}, so"
+            f" they can return to {'it' if low[:2] == minor else name}",
             steps=downgrade_steps,
         )
     if _is_prepared(facts, name):
@@ -59,8 +60,8 @@ def plan_downgrade(facts: UpgradeFacts) -> Check:
             steps=(snapshot_step("downgrade"), *downgrade_steps),
         )
     refusal = f"The cluster runs {format_version(low)}: etcd {name} does not start with its data"
-    if low[1] - minor[1] > 1:
-        first = format_version((3, low[1] - 1))
+    if high[1] - minor[1] > 1:
+        first = format_version((3, high[1] - 1))
         step = Step(
             f"Go back one minor version at a time, to {first} first.", _recheck_command(first)
         )
@@ -121,6 +122,21 @@ def check_pending_downgrade(facts: UpgradeFacts) -> Iterator[Check]:
         )
 
 
+def check_versions_known(facts: UpgradeFacts) -> Iterator[Check]:
+    if unknown := without_version(facts):
+        yield Check(
+            "version-unknown",
+            Level.UNKNOWN,
+            f"The version of {labels(facts, unknown)} is not known",
+            steps=(
+                Step(
+                    "Check again once every member reports its version.",
+                    _recheck_command(format_version(facts.release[:2])),
+                ),
+            ),
+        )
+
+
 def check_mixed_versions(facts: UpgradeFacts) -> Iterator[Check]:
     by_member = versions(facts)
     minors = sorted({version[:2] for version in by_member.values()})
@@ -169,7 +185,7 @@ def check_storage_version(facts: UpgradeFacts) -> Iterator[Check]:
 
 def check_required_patch(facts: UpgradeFacts) -> Iterator[Check]:
     """Yield the patch release that must come before the next minor version."""
-    low, path = oldest(facts), upgrade_path(oldest(facts), facts.release)
+    low, path = oldest(facts), upgrade_path(facts)
     if len(path) < 2 or path[0][:2] != low[:2]:
         return
     release, next_minor = path[0], path[1][:2]
@@ -192,7 +208,7 @@ def check_required_patch(facts: UpgradeFacts) -> Iterator[Check]:
 def check_skipped_minors(facts: UpgradeFacts) -> Iterator[Check]:
     """Yield the minor versions that must come before the target."""
     low = oldest(facts)
-    for release in upgrade_path(low, facts.release)[:-1]:
+    for release in upgrade_path(facts)[:-1]:
         if release[:2] != low[:2]:
             yield Check(
                 "version-first",
@@ -254,7 +270,7 @@ def check_auth(facts: UpgradeFacts) -> Iterator[Check]:
         (
             Step("Plan a short outage. Do not change users, roles or passwords until its end."),
             snapshot_step("3.5-with-auth"),
-            Step("Stop all members, install the binary of 3.5, and start all members."),
+            Step("Stop all members, replace each binary of 3.4 by 3.5, and start all members."),
         ),
         before="3.5",
     )
