@@ -207,7 +207,7 @@ test-etcd: $(VENV)/dev ## operations, backups and the main faults on another etc
 .PHONY: test-etcd-live
 test-etcd-live: $(VENV)/dev ## the campaigns of test-live on another etcd: ETCD=3.6
 	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
-	$(PYTEST) -m live $(patsubst %,tests/system/live/test_%.py,faults network planned space operations tls write_latency)
+	$(PYTEST) -m live $(patsubst %,tests/system/live/test_%.py,faults network planned space operations tls write_latency three_series)
 
 .PHONY: record-series
 record-series: $(VENV)/dev ## record the clusters that CI replays, of a series and mixed with the one before (as root): ETCD=3.7

@@ -19,8 +19,8 @@ from tests.system.tools.audit.hardened import HardenedMember, free_address, issu
 
 from etcdscope.agent.sources.registry.reader import old_values
 from etcdscope.cli import main
-from etcdscope.tools.audit import encryption, host
 from etcdscope.model.knowledge.releases import releases
+from etcdscope.tools.audit import encryption, host
 from etcdscope.tools.audit.rules import RULES
 from etcdscope.tools.audit.text import schema
 
