@@ -116,7 +116,7 @@ def test_sound_settings_get_no_advice(settings, signals, kubernetes):
 
 
 def test_a_series_without_patches_has_the_date_of_its_end_and_defects_that_stay():
-    settings = dict.fromkeys(MEMBERS, {"pre-vote": "true"})
+    settings = {member: {"pre-vote": "true"} for member in MEMBERS}
 
     found = to_act_on(state_of({s.VERSION: "3.4.45"}), "settings", settings=settings)
 

@@ -61,7 +61,15 @@ def test_an_unsafe_version_can_be_allowed_and_is_still_named():
     plan = plan_defragmentation(cluster_of(m3={"version": "3.5.5"}), policy)
 
     assert not plan.refusal
-    assert "#14733" in plan.warnings[0]
+    assert "#14733" in next(one for one in plan.warnings if "etcd 3.5.5" in one)
+
+
+@pytest.mark.parametrize(("version", "words"), [("3.6.8", "#22998"), ("3.7.99", "are not known")])
+def test_a_rare_defect_or_an_unknown_patch_is_only_a_warning(version, words):
+    plan = plan_defragmentation(cluster_of(m3={"version": version}))
+
+    assert not plan.refusal
+    assert [one for one in plan.warnings if f"etcd {version}" in one and words in one]
 
 
 @pytest.mark.parametrize("voters", [1, 2])
@@ -183,7 +191,9 @@ def test_a_voter_that_is_down_is_neither_defragmented_nor_a_reason_to_compact():
     assert [one.member.name for one in plan.actions if isinstance(one, Defragment)] == ["m2", "m1"]
     assert "Compact" not in kinds(plan)
     assert "--allow-downtime" in plan.refusal
-    assert "m3 is down and is skipped" in plan.warnings[-1]
+    *_, skipped, defect = plan.warnings
+    assert "m3 is down and is skipped" in skipped
+    assert "#22998" in defect
 
 
 @pytest.mark.parametrize(

@@ -119,6 +119,9 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
     ),
     "a member is down": ({"incidents": (DOWN,)}, {"member-down": CRITICAL}),
     "a member does not answer": ({"verdict": SILENT}, {"member-unreachable": CRITICAL}),
+    "a member does not report its version": (
+        {"verdict": running("3.5.37", "3.5.37", "")}, {"version-unknown": UNKNOWN},
+    ),
     "a slow disk": ({"incidents": (SLOW,)}, {"wal-fsync-slow": WARNING}),
     "a learner": ({"verdict": LEARNER}, {"learners": WARNING}),
     "an upgrade to it is under way": ({"verdict": MIXED}, {"versions-mixed": WARNING}),

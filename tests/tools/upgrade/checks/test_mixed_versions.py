@@ -34,7 +34,7 @@ def named(pattern, text):
     return set(re.findall(r"m\d", " ".join(re.findall(pattern, text))))
 
 
-@pytest.mark.exhaustive_sampled
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("target", "exact"), TARGETS)
 def test_an_upgrade_names_exactly_the_members_with_an_older_release(target, exact):
     for versions in combinations_with_replacement(VERSIONS, 3):

@@ -9,7 +9,13 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.tools.upgrade.checks import config_files, flags, health, stores, versions
 from etcdscope.tools.upgrade.checks.releases import newest_patch, required_before, upgrade_path
-from etcdscope.tools.upgrade.checks.seen import newest, oldest, responding_members
+from etcdscope.tools.upgrade.checks.seen import (
+    labels,
+    newest,
+    oldest,
+    responding_members,
+    without_version,
+)
 from etcdscope.tools.upgrade.checks.seen import versions as versions_of
 from etcdscope.tools.upgrade.checks.steps import install, snapshot_step
 from etcdscope.tools.upgrade.results import Check, UpgradeFacts, UpgradeReport
@@ -173,9 +179,12 @@ def _without_variables(facts: UpgradeFacts, member: str) -> bool:
 
 
 def _up_to_date_report(facts: UpgradeFacts, name: str) -> UpgradeReport:
-    if unknown := tuple(versions.check_versions_known(facts)):
-        summary = f"Whether the whole cluster runs etcd {name} is unknown. {unknown[0].summary}."
-        found = (*health.check_incidents(facts), *unknown)
+    if unknown := labels(facts, without_version(facts)):
+        summary = (
+            f"Whether the whole cluster runs etcd {name} is unknown."
+            f" The version of {unknown} is not known."
+        )
+        found = (*health.check_incidents(facts), *versions.check_versions_known(facts))
         return UpgradeReport(name, Level.UNKNOWN, summary, facts.verdict, facts.at, checks=found)
     checks = tuple(
         replace(check, level=Level.WARNING) for check in versions.check_pending_downgrade(facts)

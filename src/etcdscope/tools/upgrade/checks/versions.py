@@ -12,6 +12,7 @@ from etcdscope.tools.upgrade.checks.seen import (
     leader_url,
     newest,
     oldest,
+    responding_members,
     versions,
     without_version,
 )
@@ -123,7 +124,8 @@ def check_pending_downgrade(facts: UpgradeFacts) -> Iterator[Check]:
 
 
 def check_versions_known(facts: UpgradeFacts) -> Iterator[Check]:
-    if unknown := without_version(facts):
+    """A member that does not respond is a blocker of its own."""
+    if unknown := [m.id for m in responding_members(facts) if m.id in without_version(facts)]:
         yield Check(
             "version-unknown",
             Level.UNKNOWN,
