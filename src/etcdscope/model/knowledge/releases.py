@@ -20,7 +20,7 @@ Feature = Literal["auth", "client-crl-file", "enable-grpc-gateway", "listen-clie
 Condition = Literal["auth", "defragmented", "learners", "one-member", "peers"]
 
 
-class Series(Struct, frozen=True, forbid_unknown_fields=True):
+class ReleaseSeries(Struct, frozen=True, forbid_unknown_fields=True):
     """A minor version, with its ``newest`` patch and the day on which that was ``released``.
 
     ``requires``: the patch that every member must run before the upgrade to this series.
@@ -82,7 +82,7 @@ class Releases(Struct, frozen=True, forbid_unknown_fields=True):
     """``checked``: the day on which the list was last compared with etcd's changelogs."""
 
     checked: date
-    series: tuple[Series, ...]
+    series: tuple[ReleaseSeries, ...]
     advisories: tuple[Advisory, ...]
     defects: tuple[Defect, ...]
 
@@ -92,7 +92,7 @@ class Releases(Struct, frozen=True, forbid_unknown_fields=True):
         return f"list of {self.checked}"
 
     @property
-    def by_minor(self) -> dict[tuple[int, int], Series]:
+    def by_minor(self) -> dict[tuple[int, int], ReleaseSeries]:
         return {one.newest[:2]: one for one in self.series}
 
     def is_older_than(self, version: Version) -> bool:

@@ -172,6 +172,15 @@ def test_an_old_release_fails_with_its_advisories(member, capsys):
     assert "CVE-2026-73500" in report["checks"][0]["evidence"]
 
 
+def test_behind_mutual_tls_the_audit_sees_which_advisories_cannot_apply(member, audit):
+    with member.running(version="3.5"):
+        _, report = audit(*member.access)
+
+    (evidence,) = (c["evidence"] for c in report["checks"] if c["id"] == "known-vulnerabilities")
+    assert "etcd-io/etcd#23151 cannot apply, because authentication is off" in evidence
+    assert "cannot apply, because --listen-client-http-urls is not set" in evidence
+
+
 def write_config(member, changes=()):
     flags = member.flags | dict(changes)
     for side, prefix in (("client", ""), ("peer", "peer-")):
