@@ -7,7 +7,7 @@ from typing import Any
 from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.model.knowledge import behaviours
 from etcdscope.model.knowledge.behaviours import NEWEST_KNOWN_SERIES, Behaviour
-from etcdscope.model.knowledge.version import series_text, version_text
+from etcdscope.model.knowledge.version import format_version, series_text
 from scripts.scheduling_page import table
 
 PAGE = Path(__file__).parent.parent / "docs/etcd-versions.md"
@@ -60,7 +60,7 @@ def word(value: object) -> str:
 
 def in_series(behaviour: Behaviour[Any], series: tuple[int, int]) -> str:
     later = (one for one in behaviour.values if one[:2] == series and one[2])
-    changes = (f"{word(behaviour.of(one))} from {version_text(one)}" for one in later)
+    changes = (f"{word(behaviour.of(one))} from {format_version(one)}" for one in later)
     return "; ".join((word(behaviour.of((*series, 0))), *changes))
 
 

@@ -6,7 +6,7 @@ from typing import Any, Final
 from etcdscope.core.detect.detector import Detector
 from etcdscope.model.finding import CLUSTER, BlindSpot, Subject
 from etcdscope.model.knowledge.behaviours import NEWEST_KNOWN_SERIES, Behaviour, is_newer_series
-from etcdscope.model.knowledge.version import series_text, version_text
+from etcdscope.model.knowledge.version import format_version, series_text
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.versions import member_version
 from etcdscope.model.timeseries.window import Window
@@ -38,7 +38,7 @@ def version_blind_spots(window: Window, detectors: Sequence[Detector]) -> Iterat
     for member, by_detector in lacking.items():
         version, behaviour = versions[member], next(iter(by_detector.values()))
         why = (
-            f"runs etcd {version_text(version)}, and only in some versions"
+            f"runs etcd {format_version(version)}, and only in some versions"
             if version
             else "does not show its version, on which this depends:"
         )
@@ -47,6 +47,6 @@ def version_blind_spots(window: Window, detectors: Sequence[Detector]) -> Iterat
             SOURCE,
             Subject.member(member),
             f"{window.label(member)} {why} {behaviour.about}",
-            f"upgrade etcd to {version_text(better)} or later" if better else "",
+            f"upgrade etcd to {format_version(better)} or later" if better else "",
             tuple(sorted(by_detector)),
         )

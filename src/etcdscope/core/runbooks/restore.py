@@ -11,7 +11,8 @@ from etcdscope.core.runbooks.hosts import host_actions
 from etcdscope.core.runbooks.platforms import platform_entry
 from etcdscope.core.runbooks.restore_versions import needed_restorer, usual_bump
 from etcdscope.core.runbooks.values import healthy_voter, member_list
-from etcdscope.model.knowledge.version import Version, can_bump_revision, version_of
+from etcdscope.model.knowledge.behaviours import BUMPS_REVISION, HAS_ETCDUTL
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts, Plan
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
@@ -184,7 +185,7 @@ def _restore_actions(
 def _with_options(action: Manual, cluster: ClusterState, platform: str, file: str) -> Manual:
     version = min(filter(None, map(_oldest_release, cluster.members)), default=None)
     tool = "etcdutl"
-    if version and version < (3, 5, 0):
+    if HAS_ETCDUTL.of(version) is False:
         # Where etcdctl is an alias for one in a container, that container is stopped by now.
         tool = "command etcdctl" if platform_entry(platform).etcdctl else "etcdctl"
     flags = _flags(cluster, version, tool)
@@ -214,7 +215,7 @@ def _flags(cluster: ClusterState, version: Version | None, tool: str) -> str:
     token = "restored-$(cksum < {snapshot} | cut -d' ' -f1)"  # noqa: S105  # no secret
     flags = f"--initial-cluster {_members(cluster)} --initial-cluster-token {token}"
     bump = f"--bump-revision {usual_bump(cluster.revision or 0)} --mark-compacted"
-    if not version or can_bump_revision(version):
+    if not version or BUMPS_REVISION.of(version):
         return f"{flags} {bump}"
     if any(map(_only_series_is_known, cluster.members)):
         return f"{flags} $({tool} snapshot restore --help 2>&1 | grep -q bump-rev && echo {bump})"

@@ -3,11 +3,8 @@
 ``series`` is the cluster's version as the snapshot records it, such as 3.6, or "" if it does not.
 """
 
-from typing import Final
-
-from etcdscope.model.knowledge.version import USUAL_BUMP, Version, can_bump_revision, version_of
-
-_ETCDCTL_RESTORES_BEFORE: Final = (3, 6, 0)
+from etcdscope.model.knowledge.behaviours import BUMPS_REVISION, ETCDCTL_RESTORES, HAS_ETCDUTL
+from etcdscope.model.knowledge.version import USUAL_BUMP, Version, version_of
 
 
 def usual_bump(revision: int) -> int:
@@ -19,17 +16,17 @@ def needed_restorer(series: str, bump: int) -> str:
     """Name the programs to which ``restorer_objection`` does not object."""
     if not (oldest := _first_release(series)):
         return "etcdutl of the cluster's version" + ", at least 3.5.10" * bool(bump)
-    if oldest < (3, 5, 0):
+    if not HAS_ETCDUTL.of(oldest):
         return (
             "etcdctl 3.4.27 or a later 3.4, or etcdutl 3.5.10 or later"
             if bump
             else "etcdctl 3.4, or any etcdutl"
         )
-    return f"etcdutl {'3.5.10' if bump and not can_bump_revision(oldest) else series} or later"
+    return f"etcdutl {'3.5.10' if bump and not BUMPS_REVISION.of(oldest) else series} or later"
 
 
 def has_restore_command(program: str, version: Version) -> bool:
-    return program == "etcdutl" or version < _ETCDCTL_RESTORES_BEFORE
+    return program == "etcdutl" or ETCDCTL_RESTORES.holds_for(version)
 
 
 def restorer_objection(version: Version, series: str, bump: int) -> str:
@@ -37,7 +34,7 @@ def restorer_objection(version: Version, series: str, bump: int) -> str:
     needed = f"The restore needs {needed_restorer(series, bump)}."
     if _is_older(version, series):
         return f"is older than the snapshot, which is of etcd {series}. {needed}"
-    if bump and not can_bump_revision(version):
+    if bump and not BUMPS_REVISION.of(version):
         return (
             f"cannot raise the revision. {needed} To do without, give --bump-revision 0 to both"
             " backup verify and backup restore, and use that plan on every host."

@@ -279,6 +279,30 @@ KNOWN_LOG_MESSAGES: Final = Behaviour(
     carries_over=True,
 )
 
+# --- Restores and upgrades ---
+
+HAS_ETCDUTL: Final = Behaviour(
+    "the release has `etcdutl`", "etcdutl/main.go", _since((3, 5, 0)), carries_over=True
+)
+ETCDCTL_RESTORES: Final = Behaviour(
+    "`etcdctl` has `snapshot restore`",
+    "etcdctl/ctlv3/command/snapshot_command.go",
+    _until((3, 6, 0)),
+    carries_over=True,
+)
+BUMPS_REVISION: Final = Behaviour(
+    "`snapshot restore` has `--bump-revision` and `--mark-compacted`",
+    "etcdutl/etcdutl/snapshot_command.go",
+    {_ANY: False, (3, 4, 27): True, (3, 5, 0): False, (3, 5, 10): True},
+    carries_over=True,
+)
+HAS_STORAGE_VERSION: Final = Behaviour(
+    "the database records the version of its schema",
+    "server/storage/schema/storage.go",
+    _since((3, 6, 0)),
+    carries_over=True,
+)
+
 # --- Membership ---
 
 CHECKS_NEW_MEMBERS: Final = Behaviour(
@@ -337,6 +361,12 @@ CATCH_UP_ENTRIES: Final = Behaviour(
     "the entries that a leader keeps by default for a follower that lags",
     "server/etcdserver/server.go",
     {_ANY: 5_000},
+    carries_over=True,
+)
+KEEPS_ENTRIES_UNTIL_SNAPSHOT: Final = Behaviour(
+    "a member keeps all entries since its last Raft snapshot in memory",
+    "server/etcdserver/server.go",
+    _until((3, 6, 0)),
     carries_over=True,
 )
 READ_RETRY_SECONDS: Final = Behaviour(

@@ -13,10 +13,6 @@ def version_of(text: str | None) -> Version | None:
     return (int(match[1]), int(match[2]), int(match[3])) if match else None
 
 
-def version_text(version: Version) -> str:
-    return ".".join(map(str, version))
-
-
 def series_text(version: tuple[int, ...]) -> str:
     return f"{version[0]}.{version[1]}"
 
@@ -27,8 +23,3 @@ def format_version(version: tuple[int, ...]) -> str:
 
 # From etcd's recovery guide: more revisions than a week of 1,500 writes a second.
 USUAL_BUMP = 1_000_000_000
-
-
-def can_bump_revision(version: Version) -> bool:
-    """Return whether `snapshot restore` has --bump-revision and --mark-compacted."""
-    return version >= (3, 5, 10) or (3, 4, 27) <= version < (3, 5, 0)

@@ -6,7 +6,8 @@ from typing import Final
 
 from etcdscope.core.detect.observed import observed
 from etcdscope.inputs.durations import duration_or_none
-from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES, version_of
+from etcdscope.model.knowledge.behaviours import KEEPS_ENTRIES_UNTIL_SNAPSHOT
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.public.audit import AuditLine, Judgement
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -15,12 +16,12 @@ from etcdscope.model.signal import (
     PUT_BYTES,
     PUTS,
     QUOTA_BYTES,
-    VERSION,
     Signal,
 )
 from etcdscope.model.text.formatting import count, rough_duration, size
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.timeseries.hourly import HOUR_SECONDS
+from etcdscope.model.timeseries.versions import holds
 from etcdscope.model.timeseries.window import Window
 from etcdscope.tools.audit.review.capacity import memory_limit
 from etcdscope.tools.audit.review.findings import source
@@ -152,8 +153,7 @@ def snapshot_lines(window: Window, settings: MemberSettings, known: set[str]) ->
 
 def _snapshot_line(window: Window, member: str, flags: Mapping[str, str]) -> AuditLine:
     """Its value lacks the subject, so that members can share a line."""
-    version = version_of(window.string(member, VERSION, within=VERSION.keep))
-    keeps_entries = version is not None and version < (3, 6, 0)
+    keeps_entries = holds(window, member, KEEPS_ENTRIES_UNTIL_SNAPSHOT)
     default = _OLD_SNAPSHOT_COUNT if keeps_entries else _SNAPSHOT_COUNT
     entries = parse_uint(flags.get("snapshot-count", "")) or default
     value = f"a Raft snapshot every {count(entries)} entries"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.knowledge.behaviours import HAS_STORAGE_VERSION
 from etcdscope.model.knowledge.releases import releases
 from etcdscope.model.knowledge.version import Version, format_version
 from etcdscope.tools.upgrade.checks.releases import minors_between, upgrade_path
@@ -165,7 +166,7 @@ def check_mixed_versions(facts: UpgradeFacts) -> Iterator[Check]:
 def check_storage_version(facts: UpgradeFacts) -> Iterator[Check]:
     """Yield a storage version that is older than the members' version (3.6 and later)."""
     low = oldest(facts)
-    if low[:2] < (3, 6) or not minors_between(low, facts.release[:2]):
+    if not HAS_STORAGE_VERSION.of(low) or not minors_between(low, facts.release[:2]):
         return
     wanted = format_version(low[:2])
     behind = {m: v for m, v in facts.storage_versions.items() if not v.startswith(f"{wanted}.")}
