@@ -298,7 +298,7 @@ BUMPS_REVISION: Final = Behaviour(
 )
 HAS_STORAGE_VERSION: Final = Behaviour(
     "the database records the version of its schema",
-    "server/storage/schema/storage.go",
+    "server/storage/schema/schema.go",
     _since((3, 6, 0)),
     carries_over=True,
 )
