@@ -16,7 +16,7 @@ PAUSE_BETWEEN_RESTARTS_SECONDS = 12.0
 class Situation:
     """``seconds``: how long the recording goes on after the row's action.
 
-    ``cause``: that of the one incident that may be a warning or critical; "" if none may be.
+    ``cause``: that of all ``incidents`` that are a warning or critical; "" if none may be.
     ``is_note``: an incident of severity info has the cause instead.
     Without a ``row``, the cluster begins on the series before, and is upgraded.
     """
@@ -25,6 +25,7 @@ class Situation:
     cause: str = ""
     seconds: float = 20.0
     members: int = 3
+    incidents: int = 1
     is_note: bool = False
 
 
@@ -66,7 +67,8 @@ SITUATIONS = {
     "packet-loss": Situation(FAULTS["packet-loss"], "link-lossy", 60.0),
     # Nothing shows a lack of CPU without the member's host.
     "starved": Situation(FAULTS["starved"], "member-slow", 45.0),
-    "elections": Situation(FAULTS["elections"], "leader-flapping", 200.0),
+    # Each election has a leader's stall as its cause, and a minute lies between them.
+    "elections": Situation(FAULTS["elections"], "member-frozen", 200.0, incidents=4),
     "fragmented": Situation(FAULTS["fragmented"], "db-fragmented", 45.0, is_note=True),
     "quota-near": Situation(FAULTS["quota-near"], "quota-near", 30.0),
     "quota-full": Situation(FAULTS["quota-full"], "quota-exhausted"),

@@ -37,7 +37,8 @@ def test_the_agent_reports_what_happened(cluster, name):
                 notes[incident.cause] = incident
 
     assert {version[:3] for version in truth["versions"]} == {*cluster.split("+")}
-    expected = [situation.cause] if situation.cause and not situation.is_note else []
+    is_serious = situation.cause and not situation.is_note
+    expected = [situation.cause] * situation.incidents if is_serious else []
     summaries = [one.summary for one in pages.values()]
     assert [one.cause for one in pages.values()] == expected, summaries
     if situation.is_note:
