@@ -158,15 +158,18 @@ def _unsent_entries(window: Window, member: str, applied: float, since: float) -
 
 
 def _unsaved_proposals(window: Window, member: str, applied: float, since: float) -> float:
-    """Return the proposals that have been pending for long, although none waits to be applied.
+    """Return the pending proposals of a leader, if they may be waiting for its WAL.
 
     From etcd 3.6 on, raft's status shows a leader's entries only once they are saved, or once a
-    quorum of the others has them. For a single member, nothing but these proposals shows them.
+    quorum of the others has them. Until then, nothing but these proposals shows them.
     """
     pending = [p for p in window.samples(member, PROPOSALS_PENDING) if p.at > since]
     if not any(p.value for p in pending) or holds(window, member, OWN_MATCH_IS_UNSAVED):
         return 0.0
-    # Behind a defragmentation or a large transaction, proposals are pending although saved.
+    # Behind a defragmentation or a large transaction, proposals are pending although saved. But
+    # heartbeats go on then, which only a single voter cannot show.
+    if len(window.voters) > 1:
+        return pending[-1].value
     indexes = window.samples(member, APPLIED_INDEX)
     idle_since = next((p.at for p in indexes if p.value >= applied), inf)
     if (first := next((p for p in pending if p.value and p.at > idle_since), None)) is None:
