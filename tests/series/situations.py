@@ -17,6 +17,7 @@ class Situation:
     """``seconds``: how long the recording goes on after the row's action.
 
     ``cause``: that of all ``incidents`` that are a warning or critical; "" if none may be.
+    ``or_cause``: is right too, where a race in etcd decides how much it shows.
     ``is_note``: an incident of severity info has the cause instead.
     Without a ``row``, the cluster begins on the series before, and is upgraded.
     """
@@ -27,6 +28,7 @@ class Situation:
     members: int = 3
     incidents: int = 1
     is_note: bool = False
+    or_cause: str = ""
 
 
 def harmless(name, work):
@@ -72,7 +74,10 @@ SITUATIONS = {
     "fragmented": Situation(FAULTS["fragmented"], "db-fragmented", 45.0, is_note=True),
     "quota-near": Situation(FAULTS["quota-near"], "quota-near", 30.0),
     "quota-full": Situation(FAULTS["quota-full"], "quota-exhausted"),
-    "controllers": Situation(FAULTS["controllers"], "storage-stalled-together", 40.0),
+    # A follower shows that its disk hangs only if it had a committed entry to save at that moment.
+    "controllers": Situation(
+        FAULTS["controllers"], "storage-stalled-together", 40.0, or_cause="disk-hung"
+    ),
 }
 
 

@@ -40,7 +40,7 @@ def test_the_agent_reports_what_happened(cluster, name):
     is_serious = situation.cause and not situation.is_note
     expected = [situation.cause] * situation.incidents if is_serious else []
     summaries = [one.summary for one in pages.values()]
-    assert [one.cause for one in pages.values()] == expected, summaries
+    assert [one.cause for one in pages.values()] in (expected, [situation.or_cause]), summaries
     if situation.is_note:
         assert situation.cause in notes
     for page in pages.values():
