@@ -75,6 +75,12 @@ def test_a_link_without_metrics_is_named_and_decides_only_if_strict():
     assert approved(cluster, strict=True) == "m2 m3"
 
 
+def test_among_mixed_versions_it_says_why_the_data_was_not_compared():
+    cluster = replace(cluster_of(m1={"version": "3.6.18"}), data_agrees=None)
+
+    assert "(the hashes of different versions" in may_stop(cluster, cluster.leader).summary
+
+
 def with_metrics(links, *names, voters=3):
     return replace(
         cluster_of(voters, **{name: {"counts_traffic": True} for name in names}), links=links

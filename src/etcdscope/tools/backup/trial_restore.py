@@ -47,7 +47,8 @@ def trial_restore(bump: int | None = None) -> TrialRestore:
     """Fail before a snapshot is fetched, if a program is missing. Errors: BackupError."""
     if not (etcd := find_etcd()) or not find_restorer():
         raise BackupError(
-            "--restore needs etcd and etcdutl on PATH, in the minor version of the cluster."
+            "--restore needs etcd and etcdutl on PATH, of the snapshot's minor version or a later"
+            f" one. It has not found {'etcdutl' if etcd else 'etcd'}."
         )
     return TrialRestore(etcd, bump)
 

@@ -200,6 +200,8 @@ def _unchecked(cluster: ClusterState, member: MemberFacts, unseen_ends: str) -> 
     if unseen_ends:
         yield _unmeasured(cluster, unseen_ends)
     if cluster.data_agrees is None:
-        yield "whether the members' data is equal"
+        is_mixed = len({one.version for one in cluster.members if one.version}) > 1
+        why = " (the hashes of different versions cannot be compared)" if is_mixed else ""
+        yield f"whether the members' data is equal{why}"
     if member.up:
         yield from member.restart.unseen if member.restart else (files_of(member.label),)

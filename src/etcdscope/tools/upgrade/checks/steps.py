@@ -39,8 +39,8 @@ def install(facts: UpgradeFacts, release: Version, *, back: bool = False) -> tup
     }
     tools = Step(
         f"Once all members run {format_version(release[:2])}, install etcdutl and etcdctl of etcd"
-        f" {format_version(release)} wherever you use them. A restore needs the etcdutl of the"
-        " same minor version."
+        f" {format_version(release)} wherever you use them. An older etcdutl cannot restore the"
+        " new snapshots."
     )
     changes_minor = any(version[:2] != release[:2] for version in due.values())
     return (

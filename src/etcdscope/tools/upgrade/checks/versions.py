@@ -44,13 +44,13 @@ def plan_downgrade(facts: UpgradeFacts) -> Check:
     )
     if low[:2] <= minor:  # the cluster version is that of the oldest member
         later = [member for member, version in versions(facts).items() if version[:2] > minor]
-        runs = "runs" if len(later) == 1 else "run"
+        runs, they = ("runs", "this member") if len(later) == 1 else ("run", "they")
         return Check(
             "downgrade",
             Level.WARNING,
             f"{labels(facts, later)} {runs} {format_version(high)}: the cluster"
             f" still behaves as {format_version(low[:2])}, so"
-            f" they can return to {'it' if low[:2] == minor else name}",
+            f" {they} can return to {'it' if low[:2] == minor else name}",
             steps=downgrade_steps,
         )
     if _is_prepared(facts, name):
