@@ -1,7 +1,7 @@
 """Recordings of real problems that are easy to miss, misdiagnose or page twice for.
 
-The benchmarks and the drill recorded them on etcd 3.4.23, 3.5.30 and 3.6.14, on a machine with
-little idle CPU. They are cut to the moments and sources that matter.
+The benchmarks and the drill recorded them on etcd 3.4.23, 3.5.30, 3.6.14 and 3.7.5, on a machine
+with little idle CPU. They are cut to the moments and sources that matter.
 """
 
 from pathlib import Path
@@ -58,6 +58,8 @@ PAGES = {
     "late-agent-and-a-dead-member": ["member-down"],
     "late-agent-and-a-shutdown": [],
     "late-agent-and-a-silent-host": ["member-down"],
+    # Its lag hides the delay of several reads in a row, which is no recovery.
+    "late-agent-and-a-slow-link": ["link-slow"],
     "late-agent-and-a-throttled-member": ["member-isolated", "cpu-starved"],
     "late-agent-misses-an-election": ["member-down"],
     "leader-leaves-its-slow-disk": ["wal-fsync-slow"],

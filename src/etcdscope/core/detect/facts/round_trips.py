@@ -69,6 +69,14 @@ def quorum_wait_seconds(window: Window, member: str) -> float | None:
     return max(min(wait + network.upper_seconds - network.min_seconds, fastest), 0.0)
 
 
+def lag_may_hide_wait(window: Window, member: str, seconds: float) -> bool:
+    """Return whether a recent read was quicker than this only if the agent's lag is subtracted."""
+    over, way = ROUND_TRIP_LOOKBACK_SECONDS, latency(window, member).upper_seconds
+    least = window.numbers(member, LINEARIZABLE_SECONDS, over=over)
+    most = upper_ends(window, member, LINEARIZABLE_SECONDS, over)
+    return bool(least) and min(least) <= way + seconds < min(most)
+
+
 class RoundTrips(Struct, frozen=True):
     """Seconds from the leader to its quorum, and to each follower."""
 

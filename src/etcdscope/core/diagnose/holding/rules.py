@@ -26,6 +26,7 @@ RULES: Final[Sequence[Callable[[Undetected], Held | Recovering | None]]] = (
     vitals.outage_continues,
     vitals.member_still_fails,
     vitals.reads_still_fail,
+    vitals.link_not_timed,
     vitals.alarm_not_cleared,
     vitals.size_not_measured,
     vitals.vital_sign_not_good,

@@ -5,14 +5,17 @@ find nothing, which does not mean that the fault is over.
 """
 
 from etcdscope.core.detect.causality import NOT_SERVED
+from etcdscope.core.detect.facts.flags import ROUND_TRIPS_PER_ELECTION, election_timeout
 from etcdscope.core.detect.facts.health import missing_evidence
 from etcdscope.core.detect.facts.leader import leader
 from etcdscope.core.detect.facts.out_of_reach import is_out_of_reach
+from etcdscope.core.detect.facts.round_trips import lag_may_hide_wait
 from etcdscope.core.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.core.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
 from etcdscope.core.detect.families.consensus.raft import read_index_slow
 from etcdscope.core.detect.families.database.data import alarm_corrupt
 from etcdscope.core.detect.families.database.space import quota_exhausted
+from etcdscope.core.detect.families.links.latency import link_slow
 from etcdscope.core.detect.families.members.member import frozen_summary, member_frozen
 from etcdscope.core.detect.status.members import status, statuses
 from etcdscope.core.detect.status.service import READ_LOOKBACK_SECONDS
@@ -113,6 +116,16 @@ def member_still_fails(case: Undetected) -> Held | None:
         and (one.fails_clients if lossy else one.is_observed(Condition.ISOLATED))
     ]
     return Held(f"requests through {window.labels(failing)} still fail") if failing else None
+
+
+def link_not_timed(case: Undetected) -> Held | None:
+    """A link was slow, and the agent is too late to see whether reads still wait for it."""
+    window, subject = case.window, case.incident.subject
+    if case.incident.cause != link_slow.id or not case.was_present:
+        return None
+    threshold = election_timeout(window, subject.name)[0] / ROUND_TRIPS_PER_ELECTION
+    ends = (member.id for member in window.members if subject.touches(member.id))
+    return Held() if any(lag_may_hide_wait(window, end, threshold) for end in ends) else None
 
 
 def alarm_not_cleared(case: Undetected) -> Held | None:
