@@ -149,6 +149,10 @@ def _explain_resource_exhausted(window: Window) -> str:
         gaps = apply_gaps(window, member.id, 5)
         if gaps and max(gaps) > REFUSAL_GAP_ENTRIES / 2:
             return '"too many requests", the member applies entries too slowly'
+    # The counters that a scrape shows now can be from before a disarm.
+    earlier = (window.values(m.id, STATUS_ERRORS, over=STATUS_ERRORS.keep) for m in window.members)
+    if any("NOSPACE" in str(errors) for errors in earlier):
+        return "the NOSPACE alarm that has just ended, or a message that is too large"
     if not any(window.last(member.id, STATUS_ERRORS) for member in window.members):
         return "a NOSPACE alarm, which etcdscope cannot read, or a message that is too large"
     return "a message is too large (neither quota nor apply backlog is full)"

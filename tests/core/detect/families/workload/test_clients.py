@@ -140,6 +140,11 @@ def test_a_clients_mistakes_are_a_note_where_they_are_new(
             "a message is too large",
             id="message",
         ),
+        pytest.param(
+            calls("Put", "ResourceExhausted", 9) | {STATUS_ERRORS: [("alarm:NOSPACE",), ()]},
+            "the NOSPACE alarm that has just ended",
+            id="disarmed",
+        ),
         pytest.param(calls("Put", "ResourceExhausted", 9), "a NOSPACE alarm", id="no status"),
         pytest.param(
             calls("Put", "Unavailable", 9), "no leader, timed out, or is shutting down", id="any"
