@@ -150,6 +150,8 @@ def test_what_cannot_be_compared_is_a_blind_spot() -> None:
     timeout = look("hashes", "m1", Failure.TIMEOUT, detail="no answer", ok=99)
 
     assert "different versions (3.5.1, 3.5.30)" in blind(window(mixed))[0]
+    upgraded = {"m1": TWICE, "m2": TWICE, "m3": hashed((1, 7), version="3.6.18")}
+    assert "different versions (3.5.30, 3.6.18)" in blind(window(upgraded))[0]
     assert "after another compaction" in blind(window(compacted))[0]
     assert blind(window(targets=[timeout])) == ["no answer"]
     assert blind(window(targets=[replace(timeout, failures=1)])) == []

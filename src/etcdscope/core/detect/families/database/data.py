@@ -225,19 +225,17 @@ def _blind_spots(window: Window, comparison: Comparison | None) -> Iterator[Blin
         if failing and should_respond and target.at > responding_since(window, target.member):
             yield BlindSpot(SourceName.HASHES, Subject.member(target.member), target.detail)
     hashed = [m.id for m in window.members if window.fresh(m.id, HASHED)]
-    if len(hashed) < 2 or comparison:
-        return
-    versions = sorted({window.string(m, VERSION, within=900.0) or "" for m in hashed})
-    if window.now - max(window.began, _last_hash_time(window, hashed)) > INCOMPARABLE_GRACE_SECONDS:
-        reason = (
-            f"hashes of different versions ({', '.join(versions)}) cannot be compared"
-            if len(versions) > 1
-            else "each hash was taken after another compaction, so none can be compared"
-        )
+    versions = sorted({*filter(None, (window.string(m, VERSION, within=900.0) for m in hashed))})
+    waited = window.now - max(window.began, _last_hash_time(window, hashed))
+    if len(versions) > 1:  # even if the members of one version were compared
+        reason = f"hashes of different versions ({', '.join(versions)}) cannot be compared"
+        yield BlindSpot(SourceName.HASHES, CLUSTER, reason, "run one version on all members")
+    elif len(hashed) > 1 and not comparison and waited > INCOMPARABLE_GRACE_SECONDS:
+        reason = "each hash was taken after another compaction, so none can be compared"
         yield BlindSpot(SourceName.HASHES, CLUSTER, reason, "etcdscope tries again every minute")
 
 
-# Hashes may be incomparable for this long, which covers the restart of a member in an upgrade.
+# Hashes may be incomparable for this long, which covers the restart of a member.
 INCOMPARABLE_GRACE_SECONDS = 30.0
 
 
