@@ -119,7 +119,7 @@ def _recent_starts(window: Window) -> str:
         groups[-1].append(member)
     said = "".join(f" {window.labels(g)} started {elapsed(ages[g[0]])} ago." for g in groups)
     in_turn = len(groups) > 1 and len(ages) == len(window.members)
-    return said + " Unless you restarted them, they may be crashing in turn." * in_turn
+    return said + " Unless you restarted or added them, they may be crashing in turn." * in_turn
 
 
 def _wrote_nothing(window: Window) -> bool:

@@ -97,6 +97,14 @@ def test_the_upgrade_is_not_over_while_the_last_member_is_stopped():
     assert report.summary.endswith("is unknown. The version of m1 is not known.")
 
 
+def test_an_upgraded_member_goes_back_to_the_patch_of_the_others_after_a_snapshot():
+    (check,) = judged(verdict=running("3.7.5", "3.6.8", "3.6.8"), release=(3, 6, 18)).checks
+
+    said = " ".join(step.say for step in check.steps)
+    assert "backup save" in check.steps[0].run
+    assert ("etcd 3.6.8" in said, "3.6.18" in said) == (True, False)
+
+
 def test_an_upgraded_member_goes_back_one_minor_version_at_a_time():
     report = judged(verdict=running("3.7.5", "3.6.18", "3.6.18"), release=TO_35)
 

@@ -74,7 +74,11 @@ SETTINGS: Final = _rules(
         "Each member runs with its present configuration file",
         "Restart one member at a time, each after etcdscope ok-to-stop. Then run the audit again.",
     ),
-    ("version-skew", "All members run the same version", "Finish the upgrade."),
+    (
+        "version-skew",
+        "All members run the same version",
+        "Finish the upgrade. etcdscope upgrade checks what must come first.",
+    ),
     ("version-known-bad", "The version has no known defect", "Upgrade to the newest patch."),
     (
         "end-of-life",

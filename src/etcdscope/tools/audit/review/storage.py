@@ -109,7 +109,8 @@ def _without_compaction(window: Window) -> AuditLine:
     retention = f"{seconds // 60}m" if seconds >= 60 else f"{max(seconds, 1)}s"
     basis = "Every write stays until the quota is full."
     if rate:
-        basis = f"Clients write {size(rate * HOUR_SECONDS)} an hour, into a quota of {size(quota)}."
+        hourly = size(rate * HOUR_SECONDS)
+        basis = f"At their rate so far, clients add {hourly} an hour to a quota of {size(quota)}."
     return AuditLine(
         "compaction",
         "advice",

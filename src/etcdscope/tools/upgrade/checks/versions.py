@@ -38,9 +38,11 @@ def plan_downgrade(facts: UpgradeFacts) -> Check:
     """Return how to go back to an earlier minor version, by etcd's downgrade guides."""
     low, high, minor = oldest(facts), newest(facts), facts.release[:2]
     name = format_version(minor)
+    # In the middle of an upgrade, the patch that the other members run is known to work.
+    kept = [one for one in versions(facts).values() if one[:2] == minor and not facts.exact]
     downgrade_steps = (
         Step(f"Remove flags that {name} does not know, or write their old names."),
-        *install(facts, facts.release, back=True),
+        *install(facts, max(kept, default=facts.release), back=True),
     )
     if low[:2] <= minor:  # the cluster version is that of the oldest member
         later = [member for member, version in versions(facts).items() if version[:2] > minor]
@@ -51,7 +53,7 @@ def plan_downgrade(facts: UpgradeFacts) -> Check:
             f"{labels(facts, later)} {runs} {format_version(high)}: the cluster"
             f" still behaves as {format_version(low[:2])}, so"
             f" {they} can return to {'it' if low[:2] == minor else name}",
-            steps=downgrade_steps,
+            steps=(snapshot_step("downgrade"), *downgrade_steps),
         )
     if _is_prepared(facts, name):
         summary = f"The downgrade is prepared: every member has the storage version {name}"
