@@ -19,3 +19,26 @@ def test_the_restart_of_the_api_servers_is_part_of_the_restore():
     assert (start.about.cause, end.resolved) == ("quorum-lost", True)
     assert ended_at > 85
     assert re.search(r"restored from a backup\. .* are lost: \d+ or more rev", end.about.note)
+
+
+def restored_after_a_wipe(stop):
+    wipe = ("8s all killed", "14s all restored to=11", "15s all started")
+    restore = (f"40s all {stop}", "75s all restored to=20 bump=1000000800", "76s all started")
+    return [message for _, message in simulated(CLUSTER[0], *wipe, *restore, "200s end").chat]
+
+
+@pytest.mark.replay
+def test_the_stop_of_all_members_is_part_of_the_restore_of_a_wiped_cluster():
+    start, end = restored_after_a_wipe("stopped")
+
+    assert (start.about.cause, end.about.id, end.resolved) == (
+        "data-dir-empty",
+        start.about.id,
+        True,
+    )
+    assert "restored from a backup" in end.about.note
+
+
+@pytest.mark.replay
+def test_a_crash_of_all_members_is_news_also_after_a_wipe():
+    assert "quorum-lost" in {message.about.cause for message in restored_after_a_wipe("killed")}

@@ -4,6 +4,7 @@ The liveness connection is a connection that etcdscope keeps open to each member
 at once. Its end is recorded as DISCONNECT, with the value 1 for a graceful shutdown.
 """
 
+from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from math import inf
 
@@ -18,6 +19,7 @@ from etcdscope.core.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.core.detect.facts.place import detect_platform
+from etcdscope.model.finding import Evidence
 from etcdscope.model.knowledge.behaviours import ANNOUNCES_SHUTDOWN
 from etcdscope.model.knowledge.place import KUBEADM, STATIC_POD_PLATFORMS
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
@@ -26,6 +28,7 @@ from etcdscope.model.timeseries.versions import member_version
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING
 
+STOPPED_GRACEFULLY = "stopped_gracefully"  # the name of that evidence
 # A restart or a package upgrade takes less time than this.
 EXPECTED_RESTART_SECONDS = 60.0
 # Before a kubelet starts a changed static pod, it tries to delete the old mirror pod. If its API
@@ -68,6 +71,14 @@ def graceful_shutdown_age(window: Window, member: str, within: float = 0.0) -> f
         return None
     age = window.now - at
     return age if age <= (within or _planned_seconds(window, member, at)) else None
+
+
+def shutdown_evidence(window: Window, members: Iterable[str]) -> Iterator[Evidence]:
+    """Yield which of these missing members shut down gracefully, even if their grace is over."""
+    stopped = [m for m in members if graceful_shutdown_age(window, m, DISCONNECT.keep) is not None]
+    if stopped:
+        says = f"{window.labels(stopped)} shut down gracefully"
+        yield Evidence(STOPPED_GRACEFULLY, float(len(stopped)), source=DISCONNECT.source, says=says)
 
 
 def _planned_seconds(window: Window, member: str, stopped_at: float) -> float:

@@ -11,6 +11,7 @@ from typing import Final
 
 from etcdscope.core.detect.catalog import DETECTORS
 from etcdscope.core.detect.causality import KUBERNETES
+from etcdscope.core.detect.facts.shutdown import STOPPED_GRACEFULLY
 from etcdscope.core.diagnose.persist import SAME_RESTART_SECONDS
 from etcdscope.model.finding import CLUSTER
 from etcdscope.model.incident import Incident
@@ -59,7 +60,10 @@ def is_part_of_repair(
         return any(one.cause in (FORCED, "membership-changing") for one in others)
     stopped = {one.subject for one in others if one.open and one.cause == "member-stopped"}
     if incident.subject == CLUSTER:
-        return bool(stopped) or any(one.open and one.cause in (FORCED, _REWOUND) for one in others)
+        # The notes about the stops close once they add up to an outage.
+        was_stopped = any(one.signal == STOPPED_GRACEFULLY for one in incident.evidence)
+        is_rebuilt = any(one.open and one.cause in (FORCED, _REWOUND) for one in others)
+        return bool(stopped) or was_stopped or is_rebuilt
     return incident.subject == reported.subject and incident.subject in stopped
 
 

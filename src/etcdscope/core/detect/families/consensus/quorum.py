@@ -23,6 +23,7 @@ from etcdscope.core.detect.facts.shutdown import (
     EXPECTED_RESTART_SECONDS,
     graceful_shutdown_age,
     may_be_draining,
+    shutdown_evidence,
 )
 from etcdscope.core.detect.facts.total_silence import (
     UNREACHABLE_AFTER_SECONDS,
@@ -235,6 +236,7 @@ def _quorum_lost_finding(
                 for m in up
                 if not window.string(m, RAFT_LEAD)
             ),
+            *shutdown_evidence(window, unresponsive),
         ),
         ruled_out=(RuledOut("member-unreachable", f"{window.labels(up)} cannot commit either"),)
         if up
