@@ -343,3 +343,22 @@ def test_the_mixin_takes_a_configuration_and_keeps_the_rules_of_others() -> None
         {"name": "other"},
         *ours["groups"],
     ]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("version", "bytes_per_minute", "expected"),
+    [
+        pytest.param("3.6.18", 1440, ["EtcdDiskHung"], id="the keepalives of 3.6"),
+        pytest.param("3.7.5", 144, ["EtcdDiskHung"], id="the keepalives of 3.7"),
+        pytest.param("3.7.5", 2160, [], id="3.7 sends so much only with heartbeats"),
+        pytest.param("3.99.0", 144, [], id="a series that we do not know"),
+    ],
+)
+def test_a_hung_disk_is_judged_by_the_keepalives_of_its_version(
+    version, bytes_per_minute, expected, tmp_path
+):
+    sent = {"etcd_network_peer_sent_bytes_total@b": f"0+{bytes_per_minute}x2000"}
+    series = cluster(hung("b") | sent)
+
+    evaluate({k.replace("3.5.30", version): v for k, v in series.items()}, 20, expected, tmp_path)
